@@ -130,6 +130,8 @@ pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<
     spawned.map(drop).map_err(|error| Error::io("cannot start a thread", error))
 }
 
-pub(crate) fn caught(work: impl FnOnce() -> Result<()>) -> Result<()> {
+/// Turns a panic into an error.
+#[doc(hidden)]
+pub fn caught(work: impl FnOnce() -> Result<()>) -> Result<()> {
     catch_panic(work).unwrap_or_else(|panic| Err(Error::internal(format!("a connector panicked: {panic}"))))
 }

@@ -230,12 +230,18 @@ impl Node {
     }
 
     pub fn sink(&self, sink: StreamSink, uid: &str) {
-        let _ = self.parallelism.into_iter().fold(sink.uid(uid), StreamSink::parallelism);
+        let _ = match self.parallelism {
+            Some(1) => sink.uid(uid).single_task(),
+            tasks => tasks.into_iter().fold(sink.uid(uid), StreamSink::parallelism),
+        };
     }
 
     /// Gives an operator before the sink the tasks of the sink.
     pub fn before_sink<T: Record>(&self, stream: DataStream<T>) -> DataStream<T> {
-        self.parallelism.into_iter().fold(stream, DataStream::parallelism)
+        match self.parallelism {
+            Some(1) => stream.single_task(),
+            tasks => tasks.into_iter().fold(stream, DataStream::parallelism),
+        }
     }
 
     /// Refuses a parallelism of its own for a table of changes, except a single writer.

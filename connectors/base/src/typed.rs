@@ -17,7 +17,8 @@ use flott_dataflow::batch::{Batch, Record};
 use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
 use flott_dataflow::time::WatermarkStrategy;
 use flott_schema::{Error, Result};
-use flott_types::connector::{Changelog, Scan, ScanRequest, TableConnector, TableInfo};
+use flott_types::connector::{Changelog, Scan, ScanRequest, TableConnector, TableInfo, Write};
+use flott_types::held::{HeldTable, hold};
 pub use flott_types::{Column, Type};
 use serde_arrow::schema::{SchemaLike, TracingOptions};
 
@@ -82,7 +83,7 @@ impl Table {
         let (info, fields) = self.info::<T>()?;
         let (write, name) = (self.connector.write(&info)?, self.name.clone());
         let convert = move |batch: Batch<T>| encode(&name, &fields, &batch.records);
-        write.build(converted(rows, !self.key.is_empty(), convert), &format!("{} sink", self.name))
+        self.sink(&*write, info, converted(rows, !self.key.is_empty(), convert))
     }
 
     /// Applies changes to a table with a key.
@@ -107,7 +108,17 @@ impl Table {
             }
             encode(&name, &fields, &rows)?.with_kinds(Kinds::Each(kinds.into()))
         };
-        write.build(converted(changes, true, convert), &format!("{} sink", self.name))
+        self.sink(&*write, info, converted(changes, true, convert))
+    }
+
+    fn sink(&self, write: &dyn Write, mut info: TableInfo, rows: ChangeStream) -> Result<()> {
+        let uid = format!("{} sink", self.name);
+        info.primary_key = write.key().unwrap_or(info.primary_key);
+        if !write.delivery().is_held() || info.primary_key.is_empty() {
+            return write.build(rows, &uid);
+        }
+        // Nothing tells whether the program aggregates, so a capture's snapshot is written as it arrives.
+        write.build(hold(&rows, HeldTable { is_copy: true, ..HeldTable::of(&uid, &info, write) }), &uid)
     }
 
     fn scan<T: Record>(&self, env: &StreamEnv) -> Result<(Box<dyn Scan>, ChangeStream, Vec<FieldRef>)> {

@@ -183,6 +183,12 @@ impl Batches {
         self.is_full
     }
 
+    /// Whether they should be sent at a commit, since the next transaction may not fit.
+    #[doc(hidden)]
+    pub fn is_half_full(&self) -> bool {
+        self.rows >= self.batch_rows / 2 || self.bytes >= BATCH_BYTES / 2
+    }
+
     /// Takes the rows, for [`Output::send`](crate::Output::send).
     pub fn take(&mut self) -> Result<Vec<(u32, ChangeBatch)>> {
         (self.rows, self.bytes, self.is_full) = (0, 0, false);

@@ -59,6 +59,9 @@ pub struct Capture<D: Database> {
     pub is_restored: bool,
     /// Without periodic checkpoints, [`Output::completed`] may never have anything. The user has been warned.
     pub takes_checkpoints: bool,
+    /// Set if the job takes checkpoints that nobody has asked for. See [`IMPLIED_CHECKPOINTS`](flott_types::connector::IMPLIED_CHECKPOINTS).
+    #[doc(hidden)]
+    pub implied_for: Option<String>,
     pub(crate) batch_rows: usize,
     pub(crate) metrics: Arc<OperatorMetrics>,
 }

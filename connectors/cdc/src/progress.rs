@@ -1,5 +1,6 @@
 //! How far a capture has come, and its form in checkpoints.
 
+use flott_dataflow::cut::Cut;
 use flott_schema::{Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -8,6 +9,12 @@ use serde::de::DeserializeOwned;
 pub trait Progress: Clone + Default + Send + Serialize + DeserializeOwned + 'static {
     /// Snapshots hold it. Raise it with each change of the type.
     const VERSION: u8;
+
+    /// What a barrier here would separate. By default nothing waits for transactions or snapshots.
+    #[doc(hidden)]
+    fn cut(&self) -> Cut {
+        Cut::Whole
+    }
 
     /// Reads what an earlier version has written with postcard.
     fn upgrade(_version: u8, _bytes: &[u8]) -> Option<Self> {

@@ -14,7 +14,9 @@ use flott_dataflow::element::Barrier;
 use flott_dataflow::operator::{Collector, Operator};
 use flott_dataflow::snapshot::ListMode;
 use flott_schema::{Error, Result};
-use flott_types::connector::{Changelog, Scan, ScanRequest, SharedScan, TableConnector, TableInfo};
+use flott_types::connector::{
+    Changelog, IMPLIED_CHECKPOINTS, Scan, ScanRequest, SharedScan, TableConnector, TableInfo,
+};
 
 use crate::output::Tagged;
 use crate::source::CaptureSource;
@@ -58,6 +60,18 @@ impl<D: Database> Scan for Reading<D> {
 
     fn is_exact(&self) -> bool {
         self.0.0.is_exact()
+    }
+
+    fn shard_metadata(&self) -> Vec<&'static str> {
+        let Table { namespace, pattern, .. } = &self.0.0;
+        let of_namespace = if D::NAMESPACE == "schema-name" { "schema_name" } else { "database_name" };
+        let names = [(namespace, of_namespace), (pattern, "table_name")].into_iter();
+        names.filter(|(pattern, _)| !pattern.is_name()).map(|(_, metadata)| metadata).collect()
+    }
+
+    /// Checkpoints would move the position, which is another reader's.
+    fn can_replay(&self) -> bool {
+        self.0.0.startup != Startup::Committed
     }
 
     fn is_single_task(&self) -> bool {
@@ -109,7 +123,8 @@ fn build<D: Database>(
         |(member, request): &(Arc<Member<D>>, ScanRequest)| (member.0.requested(request), member.1.clone());
     let (tables, settings): (Vec<Table>, _) = members.iter().map(requested).unzip();
     let name = tables.iter().map(|table| &*table.name).collect::<Vec<_>>().join(", ");
-    let source = env.add_source(CaptureSource::<D>::new(tables, settings), &name).parallelism(1);
+    let implied_for = env.options().configuration.text(IMPLIED_CHECKPOINTS).map(String::from);
+    let source = env.add_source(CaptureSource::<D>::new(tables, settings, implied_for), &name).parallelism(1);
     let uid = uid(source.upstreams()[0].node);
     let source = source.uid(&uid);
     let stream = |((member, request), table): ((Arc<Member<D>>, _), u32)| {

@@ -11,13 +11,14 @@ use derive_where::derive_where;
 use flott_connector_base::feed::Feed;
 use flott_dataflow::batch::Batch;
 use flott_dataflow::context::{OperatorContext, count};
+use flott_dataflow::cut::Cut;
 use flott_dataflow::notices;
 use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
 use flott_schema::Result;
 use flott_schema::sync::lock;
 
 use crate::output::{Item, Output, Tagged};
-use crate::{Capture, Database, Startup, Table, decode_progress, encode_progress};
+use crate::{Capture, Database, Progress as _, Startup, Table, decode_progress, encode_progress};
 
 /// Items that the threads may be ahead of the task.
 const ITEMS_AHEAD: usize = 4;
@@ -31,12 +32,13 @@ type Split = Vec<u8>;
 pub(crate) struct CaptureSource<D: Database> {
     tables: Vec<Table>,
     settings: Vec<D::Settings>,
+    implied_for: Option<String>,
     database: PhantomData<fn() -> D>,
 }
 
 impl<D: Database> CaptureSource<D> {
-    pub fn new(tables: Vec<Table>, settings: Vec<D::Settings>) -> Self {
-        CaptureSource { tables, settings, database: PhantomData }
+    pub fn new(tables: Vec<Table>, settings: Vec<D::Settings>, implied_for: Option<String>) -> Self {
+        CaptureSource { tables, settings, implied_for, database: PhantomData }
     }
 }
 
@@ -62,7 +64,13 @@ impl<D: Database> Source for CaptureSource<D> {
     }
 
     fn reader(&self, ctx: &OperatorContext) -> Result<Reader<D>> {
-        Ok(Reader { source: self.clone(), ctx: ctx.clone(), running: None, has_met_barrier: Arc::default() })
+        Ok(Reader {
+            source: self.clone(),
+            ctx: ctx.clone(),
+            running: None,
+            has_met_barrier: Arc::default(),
+            cut: Cut::Partial,
+        })
     }
 }
 
@@ -93,6 +101,8 @@ pub(crate) struct Reader<D: Database> {
     ctx: OperatorContext,
     running: Option<Running<D::Progress>>,
     has_met_barrier: Arc<AtomicBool>,
+    /// Not known before the capture has compared its progress with the job's tables.
+    cut: Cut,
 }
 
 struct Running<P> {
@@ -119,13 +129,14 @@ impl<D: Database> SourceReader for Reader<D> {
                 D::NAME
             ));
         }
+        task.splits.set_unordered(true);
         let (job, attempt, batch_rows) = (task.job, task.attempt, task.settings.batch_size);
         let (feed, (lives, alive)) = (Feed::new(ITEMS_AHEAD), sync_channel(0));
         let (sent, metrics) = (Arc::new(Mutex::new(progress.clone())), self.ctx.metrics.clone());
         let (completed, has_met_barrier) = (Arc::new(Mutex::new(None)), self.has_met_barrier.clone());
         let running = self.running.insert(Running { feed, progress, completed: completed.clone(), alive });
         running.feed.spawn("flott-capture", move |feeder| {
-            let (_lives, CaptureSource { tables, settings, .. }) = (lives, source);
+            let (_lives, CaptureSource { tables, settings, implied_for, .. }) = (lives, source);
             let output = Output { feeder: feeder.clone(), sent, completed, has_met_barrier };
             D::capture(Capture {
                 tables,
@@ -135,6 +146,7 @@ impl<D: Database> SourceReader for Reader<D> {
                 attempt,
                 is_restored,
                 takes_checkpoints,
+                implied_for,
                 batch_rows,
                 metrics,
             })?;
@@ -146,9 +158,17 @@ impl<D: Database> SourceReader for Reader<D> {
         while let Some(running) = &mut self.running {
             match running.feed.poll(cx)? {
                 Poll::Pending => return Ok(Poll::Pending),
-                Poll::Ready(Item::Ended) => self.running = None,
+                Poll::Ready(Item::Ended) => {
+                    (self.running, self.cut) = (None, Cut::Whole);
+                    self.ctx.task.splits.set_unordered(false);
+                }
                 Poll::Ready(Item::Rows(mut batches, step)) => {
                     step(&mut running.progress);
+                    self.cut = running.progress.cut();
+                    // A transaction does not say whether the snapshot goes on.
+                    if self.cut != Cut::Partial {
+                        self.ctx.task.splits.set_unordered(self.cut == Cut::Snapshotting);
+                    }
                     batches.retain(|(_, batch)| !batch.is_empty());
                     if !batches.is_empty() {
                         // The task counts each batch as one record.
@@ -160,6 +180,10 @@ impl<D: Database> SourceReader for Reader<D> {
             }
         }
         Ok(Poll::Ready(None))
+    }
+
+    fn cut(&self) -> Cut {
+        self.cut
     }
 
     fn snapshot(&self) -> Vec<Split> {

@@ -60,9 +60,8 @@ const SINK: &[OptionSpec] = &[
         .formerly(&["sink.retry-on-conflict"]),
     OptionSpec::new(
         "sink.delivery-guarantee",
-        "`exactly-once` needs a primary key. SQL then writes at each checkpoint.",
-    )
-    .default("at-least-once"),
+        "`exactly-once` or `at-least-once`; see [Guarantees](guarantees.md).",
+    ),
     OptionSpec::new("sink.bulk-flush.max-actions", "Rows in a request; `0` for no limit.").default("10000"),
     OptionSpec::new("sink.bulk-flush.max-size", "Bytes in a request; `0` for 64 MB.").default("4 mb"),
     OptionSpec::new("sink.bulk-flush.interval", "How long a row waits for others.").default("5 ms"),

@@ -36,8 +36,10 @@ const SINK: &[OptionSpec] = &[
         .default("5 ms")
         .formerly(&["sink.flush-buffer.timeout"]),
     OptionSpec::new("sink.ignore-null-value", "A null leaves its cell as it is.").default("false"),
-    OptionSpec::new("sink.delivery-guarantee", "With `exactly-once`, SQL writes at each checkpoint.")
-        .default("at-least-once"),
+    OptionSpec::new(
+        "sink.delivery-guarantee",
+        "`exactly-once` or `at-least-once`; see [Guarantees](guarantees.md).",
+    ),
     OptionSpec::new(
         "sink.max-request-write-attempts",
         "Limits the attempts instead of their time; `0` does not.",

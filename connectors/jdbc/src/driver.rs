@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use flott_connector_base::columns::{Builder, Cells};
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 use flott_types::{Type, ZoneId};
 
 use crate::Url;
@@ -78,6 +78,27 @@ pub trait Connection: Send {
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()>;
 
+    /// What restricts the order of writes to a table.
+    fn constraints(&mut self, _table: &Relation) -> Result<Constraints> {
+        Ok(Constraints::default())
+    }
+
+    /// An expression that gives each value of a column another one, which is unlikely to be in use.
+    fn spare_value(&self, _column: &ServerColumn) -> Option<String> {
+        None
+    }
+
+    /// Runs `UPDATE .. SET {assignments}` on the rows with these keys. It is needed only for tables with constraints.
+    fn update(
+        &mut self,
+        _table: &Relation,
+        _assignments: &str,
+        _key: &[Field],
+        _keys: Values<'_>,
+    ) -> Result<()> {
+        Err(Error::unsupported("this driver cannot update rows by their keys"))
+    }
+
     /// The statements that create the table `name`, which is quoted, unless it exists. It has transactions, the `columns`
     /// in standard SQL, then `payload` for bytes of any length, and the primary key `(writer, seq)`.
     fn create_log(&self, name: &str, columns: &str) -> Vec<String>;
@@ -140,6 +161,18 @@ pub struct Relation {
     pub has_transactions: bool,
     /// From the server's statistics; 0 without any.
     pub estimated_rows: u64,
+}
+
+/// The constraints of a table that involve other rows. Columns are given by name.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Constraints {
+    /// The columns of each unique index or exclusion constraint, also those in its expressions.
+    pub unique: Vec<Vec<String>>,
+    /// A column of a foreign key, and the schema and name of the table that it refers to.
+    pub foreign: Vec<(String, (String, String))>,
+    /// Those that a foreign key of any table refers to.
+    pub referenced: Vec<String>,
 }
 
 /// A column as the server describes it.

@@ -15,5 +15,7 @@ mod url;
 mod write;
 
 pub use connector::connector;
-pub use driver::{Connection, Driver, EachRow, Field, Misfit, Relation, Row, Server, ServerColumn, Values};
+pub use driver::{
+    Connection, Constraints, Driver, EachRow, Field, Misfit, Relation, Row, Server, ServerColumn, Values,
+};
 pub use url::Url;

@@ -33,12 +33,12 @@ const SCAN: &[OptionSpec] = &[
 const SINK: &[OptionSpec] = &[
     OptionSpec::new(
         "sink.delivery-guarantee",
-        "`exactly-once` or `at-least-once`; see [JDBC](jdbc.md#upserts).",
+        "`exactly-once` or `at-least-once`; see [Guarantees](guarantees.md).",
     ),
-    OptionSpec::new("sink.buffer-flush.max-rows", "The most rows in a transaction.").default("10000"),
+    OptionSpec::new("sink.buffer-flush.max-rows", "The most rows in a request.").default("10000"),
     OptionSpec::new("sink.buffer-flush.interval", "How long a row waits for others.").default("5 ms"),
     OptionSpec::new("sink.max-retries", "Retries of a failed write, in place of the time limit."),
-    OptionSpec::new("sink.parallelism", "Tasks that write."),
+    OptionSpec::new("sink.parallelism", "Tasks that write. Upserts that commit together have one."),
 ];
 
 const CATALOG: &[OptionSpec] = &[

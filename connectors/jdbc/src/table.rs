@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flott_connector_base::options::{Options, check_metadata};
 use flott_connector_base::retry::Retry;
+use flott_dataflow::key::stable_hash;
 use flott_schema::nearest::{edit_distance, nearest};
 use flott_schema::{Error, Result};
 use flott_types::Column;
@@ -21,6 +22,8 @@ pub struct Table {
     /// What is read in place of the table, without brackets.
     query: Option<String>,
     place: String,
+    /// Equal for tables that one connection can write.
+    pub login: String,
 }
 
 /// What a scan or lookup reads.
@@ -55,6 +58,13 @@ impl Table {
             retry: retry(options)?,
             name: name.into(),
             query,
+            login: format!(
+                "{} {place} {:?} {:?} {:x}",
+                url.scheme,
+                url.user,
+                info.zone_id(),
+                stable_hash(&(&url.mode, &url.parameters)) as u16
+            ),
             place,
         })
     }

@@ -21,9 +21,8 @@ const SINK: &[OptionSpec] = &[
     .default("merge"),
     OptionSpec::new(
         "sink.delivery-guarantee",
-        "`exactly-once` needs a primary key. SQL then writes at each checkpoint.",
-    )
-    .default("at-least-once"),
+        "`exactly-once` or `at-least-once`; see [Guarantees](guarantees.md).",
+    ),
     OptionSpec::new("sink.buffer-flush.max-rows", "Rows in a request; `0` for no limit but 8 MiB.")
         .default("10000"),
     OptionSpec::new("sink.buffer-flush.interval", "How long a row waits for others.").default("5 ms"),

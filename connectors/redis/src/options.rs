@@ -84,8 +84,10 @@ const SINK: &[OptionSpec] = &[
     OptionSpec::new("stream.max-length", "`xadd` trims the stream to about so many entries."),
     OptionSpec::new("sink.wait-replicas", "A row counts as written once so many replicas have it.")
         .default("0"),
-    OptionSpec::new("sink.delivery-guarantee", "With `exactly-once`, SQL writes at each checkpoint.")
-        .default("at-least-once"),
+    OptionSpec::new(
+        "sink.delivery-guarantee",
+        "`exactly-once` or `at-least-once`; see [Guarantees](guarantees.md).",
+    ),
     OptionSpec::new("sink.buffer-flush.max-rows", "Rows in a pipeline; `0` for the default.")
         .default("10000"),
     OptionSpec::new("sink.buffer-flush.interval", "How long a row waits for others.").default("5 ms"),

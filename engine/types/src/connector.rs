@@ -186,6 +186,18 @@ pub trait Scan {
         false
     }
 
+    /// If it stands for several tables, which may have the same key: the metadata that tells them apart.
+    #[doc(hidden)]
+    fn shard_metadata(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
+    /// Whether a job that sets no checkpoints may get them, to read on from one after a failure.
+    #[doc(hidden)]
+    fn can_replay(&self) -> bool {
+        true
+    }
+
     /// Set if the scan can share its source with others of the job.
     fn shared(&self) -> Option<SharedScan> {
         None
@@ -248,6 +260,18 @@ pub trait Write {
         Delivery::Unstated
     }
 
+    /// Whether the last upsert of a key makes earlier ones needless. It does not if rows are partial, or have versions.
+    #[doc(hidden)]
+    fn last_change_suffices(&self) -> bool {
+        true
+    }
+
+    /// Set if the sink can hold its changes itself, and commit them together with those of other tables.
+    #[doc(hidden)]
+    fn joint(&self) -> Option<crate::held::JointWrite> {
+        None
+    }
+
     /// A sink for `INSERT OVERWRITE`, whose input ends. It replaces the partitions that get rows, or the whole of a table
     /// without partitions. `fixed` has an entry for each column of `partitioned_by`: an array of one value if `PARTITION`
     /// names it. A partition that is named in full is replaced even by no rows. The rows have all columns.
@@ -269,11 +293,26 @@ pub trait Write {
 pub enum Delivery {
     /// At once. The sink sees to its guarantees.
     Unstated,
-    /// At once, and readers see them. The planner warns of queries whose failed attempts could leave rows behind.
+    /// At once, and readers see them. The planner warns that a failed attempt could leave wrong rows behind.
     Immediate,
-    /// Once their checkpoint is complete, so that no failed attempt writes anything.
+    /// Once their checkpoint is complete, so that no failed attempt writes anything. A sink of upserts gets the last
+    /// change of each key. Without checkpoints, at once.
     AfterCheckpoint,
+    /// The same, where the user has not asked for it: the default of sinks with a key.
+    AfterCheckpointIfPossible,
 }
+
+impl Delivery {
+    /// Whether changes wait for their checkpoint in a job that takes any.
+    pub fn is_held(self) -> bool {
+        matches!(self, Delivery::AfterCheckpoint | Delivery::AfterCheckpointIfPossible)
+    }
+}
+
+/// Set in the configuration of a job whose checkpoints nobody has asked for. The value is the same each time that a job
+/// with the same tables is started. A source should then leave alone what other jobs may own, such as a named slot.
+#[doc(hidden)]
+pub const IMPLIED_CHECKPOINTS: &str = "pipeline.global-job-parameters.implied-checkpoints";
 
 /// A table that lookup joins hold in memory.
 pub trait Lookup: Send + Sync {

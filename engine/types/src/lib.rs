@@ -5,6 +5,8 @@
 pub mod catalog;
 pub mod connector;
 pub mod descriptors;
+#[doc(hidden)]
+pub mod held;
 mod logical;
 pub mod lookup;
 pub mod options;

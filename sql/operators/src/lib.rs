@@ -12,6 +12,7 @@ pub mod batch;
 pub mod changelog;
 pub mod conflict;
 pub mod convert;
+mod exact_sum;
 pub mod first;
 pub mod hold;
 pub mod join;

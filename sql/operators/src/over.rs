@@ -7,7 +7,6 @@ mod buffer;
 mod cells;
 mod changes;
 mod entry;
-mod exact_sum;
 mod frame;
 mod keyed;
 mod operator;

@@ -6,6 +6,7 @@ use std::task::Context;
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::cut::Cut;
 use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
@@ -19,6 +20,8 @@ use crate::state::Ttl;
 pub const LIST: &str = "query";
 /// Steps before other tasks get the thread.
 const STEPS_MAX: usize = 16;
+/// Without checkpoints nothing tells that the input so far is empty, but this much time.
+const BEGINS_AFTER_MS: i64 = 1000;
 
 /// An operator with keyed state. Long work comes in steps, which return whether more may be left.
 pub trait Stateful {
@@ -44,11 +47,10 @@ pub trait Stateful {
         0
     }
 
-    /// Called before the steps that may wait for credit, unlike those that precede a batch.
-    fn polled(&mut self) {}
-
-    /// Called before `freeze`.
-    fn checkpoint_began(&mut self, _checkpoint: u64) {}
+    /// Emits the result for no rows, if none have come. Called once if the input is endless.
+    fn begin(&mut self, _out: &mut ColumnarOutput<'_>) -> Result<()> {
+        Ok(())
+    }
 
     fn freeze(&mut self) -> Result<()>;
 }
@@ -157,6 +159,8 @@ pub struct Runner {
     time_origin: String,
     operator: Option<Box<dyn Stateful>>,
     pause: Pause,
+    /// When [`Stateful::begin`] is due, unless a whole cut comes first.
+    begins_ms: Option<i64>,
     /// A signal was forwarded and waits downstream, so nothing may be emitted.
     is_forwarding: bool,
 }
@@ -184,6 +188,7 @@ impl Runner {
             time_origin: String::new(),
             operator: None,
             pause: Pause::None,
+            begins_ms: None,
             is_forwarding: false,
         }
     }
@@ -199,6 +204,21 @@ impl Runner {
 
     pub fn inheriting(self, inherited: Option<Inherited>) -> Self {
         Runner { inherited, ..self }
+    }
+
+    /// Gives the operator a result while its endless input is empty.
+    pub fn beginning(self, begins: bool) -> Self {
+        let task = &self.ctx.task;
+        let begins_ms =
+            if task.snapshots.last_commit_waits() { i64::MAX } else { task.now_ms() + BEGINS_AFTER_MS };
+        Runner { begins_ms: begins.then_some(begins_ms), ..self }
+    }
+
+    fn begin(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        match self.begins_ms.take() {
+            Some(_) if !self.ctx.task.snapshots.had_finished() => self.operator()?.begin(out),
+            _ => Ok(()),
+        }
     }
 
     fn operator(&mut self) -> Result<&mut Box<dyn Stateful>> {
@@ -240,15 +260,19 @@ impl ColumnarOperator for Runner {
         operator.process(input.into(), batch, out).map_err(|error| with_time_origin(error, &self.time_origin))
     }
 
-    fn poll(&mut self, _now_ms: i64, _cx: &mut Context<'_>, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
-        self.operator()?.polled();
+    fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        if self.begins_ms.is_some_and(|begins_ms| begins_ms <= now_ms) && !self.is_forwarding {
+            self.begin(out)?;
+        }
         self.run(out, |operator, out| operator.resume(out))
     }
 
     fn next_deadline_ms(&self) -> i64 {
         match (&self.pause, &self.operator) {
             (Pause::Yielded, _) => i64::MIN,
-            (Pause::None, Some(operator)) if !self.is_forwarding => operator.next_deadline_ms(),
+            (Pause::None, Some(operator)) if !self.is_forwarding => {
+                operator.next_deadline_ms().min(self.begins_ms.unwrap_or(i64::MAX))
+            }
             _ => i64::MAX,
         }
     }
@@ -278,9 +302,12 @@ impl ColumnarOperator for Runner {
         Ok(flow)
     }
 
-    fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {
+    fn before_snapshot(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        if self.ctx.task.snapshots.cut() == Cut::Whole { self.begin(out) } else { Ok(()) }
+    }
+
+    fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
         self.signature.iter().try_for_each(|signature| signature.save(&self.ctx))?;
-        self.operator()?.checkpoint_began(barrier.checkpoint);
         self.operator()?.freeze()
     }
 }

@@ -11,12 +11,13 @@ use serde::{Deserialize, Serialize};
 use crate::former::{Feature, Generation};
 
 /// For suggestions. The batch size is a setting of the session.
-const KEYS: [&str; 16] = [
+const KEYS: [&str; 17] = [
     "table.exec.pattern.max-partial-matches",
     "table.exec.pattern.max-rows",
     "table.exec.state.ttl",
     "table.optimizer.former-planner",
     "table.optimizer.former-windows",
+    "table.optimizer.former-changes",
     "table.exec.sink.conflict-timeout",
     "table.exec.sink.require-on-conflict",
     "table.exec.source.cdc-whole-rows",
@@ -65,7 +66,7 @@ pub struct PlannerSettings {
     /// Leaves the logical tree as written, where rules would take an edited statement away from its state.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub without_rewrites: bool,
-    /// Whether a batch job takes checkpoints or restores a snapshot, which only the streaming operators can.
+    /// Whether the job takes checkpoints or restores a snapshot. In batch mode only the streaming operators can.
     pub has_snapshots: bool,
     /// Zero for state that never expires.
     pub state_ttl: Duration,
@@ -76,6 +77,10 @@ pub struct PlannerSettings {
     /// Copies rows for each window in front of distinct counts, grouping sets and projections.
     #[serde(default = "in_older_plans")]
     pub has_former_windows: bool,
+    /// Plans updating input as 0.1.3 did: sums of floats are rounded as they go, a key is in one shard at a time, and a
+    /// division in the condition of a join fails at once.
+    #[serde(default = "in_older_plans")]
+    pub has_former_changes: bool,
 }
 
 fn in_older_plans() -> bool {
@@ -92,6 +97,10 @@ impl PlannerSettings {
     /// Whether the plan may use the operators of `flott_table::batch`.
     pub fn uses_batch_operators(&self) -> bool {
         self.is_batch && !self.has_snapshots && self.has(Feature::Optimizer)
+    }
+
+    pub(crate) fn guards_changes(&self) -> bool {
+        !self.has_former_changes && self.has(Feature::StateForms)
     }
 
     pub(crate) fn slices_all_windows(&self) -> bool {
@@ -121,6 +130,7 @@ impl PlannerSettings {
             uses_multi_join,
             generation,
             has_former_windows,
+            has_former_changes,
             ..
         } = other;
         PlannerSettings {
@@ -129,6 +139,7 @@ impl PlannerSettings {
             uses_multi_join,
             generation,
             has_former_windows,
+            has_former_changes,
             ..self.clone()
         }
     }
@@ -166,6 +177,7 @@ impl PlannerSettings {
             "table.exec.state.ttl" => self.state_ttl = duration()?,
             "table.optimizer.former-planner" => self.generation = Generation::new(either("false", "true")?),
             "table.optimizer.former-windows" => self.has_former_windows = either("false", "true")?,
+            "table.optimizer.former-changes" => self.has_former_changes = either("false", "true")?,
             "table.optimizer.multi-join.enabled" => self.uses_multi_join = either("false", "true")?,
             "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,
             _ if is_known_key(key) => {}

@@ -58,6 +58,14 @@ impl Source {
         }
     }
 
+    /// Whether its rows can be read in the order in which they were written.
+    pub fn keeps_order(&self) -> bool {
+        self.info
+            .options
+            .get("connector")
+            .is_none_or(|name| ["filesystem", "kafka", "redis"].contains(&&**name))
+    }
+
     /// Whether its retractions are whole rows that need no repair.
     pub fn is_exact(&self) -> bool {
         self.scan.changelog() == Changelog::Retract && self.scan.is_exact()

@@ -6,7 +6,7 @@ use flott_connectors::change::Change;
 use super::support::{Item, item, typed};
 use crate::process::root;
 use crate::servers::hbase;
-use crate::servers::sql::{eventually, run_sql};
+use crate::servers::sql::{Script, eventually, run_sql};
 
 #[test]
 fn the_job_of_the_book_runs() {
@@ -89,4 +89,19 @@ fn changes(path: &std::path::Path) -> String {
         {"op": "u", "before": {"k": "gone", "n": "1"}, "after": {"k": "moved", "n": "2"}}"#;
     std::fs::write(path, lines).unwrap();
     path.display().to_string()
+}
+
+#[test]
+fn partial_rows_that_wait_for_one_checkpoint_are_all_written() {
+    let Some((server, _turn)) = hbase::shared() else { return };
+    let table = server.create("f", &[]);
+    let mut script = Script::start(&format!(
+        "SET 'parallelism.default' = '1';
+        CREATE TABLE partial (k STRING, f ROW<a STRING, b STRING>) WITH ({}, 'sink.ignore-null-value' = 'true');
+        CREATE TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1');
+        INSERT INTO partial SELECT k, ROW(a, b) FROM (VALUES ('k', 'a', NULL), ('k', NULL, 'b')) AS t(k, a, b)
+        UNION ALL SELECT 'never', ROW('a', 'b') FROM ticks WHERE n IS NULL",
+        table.options()
+    ));
+    script.eventually(|_| table.run("cells", &[]), ["k f:a=a", "k f:b=b"]);
 }

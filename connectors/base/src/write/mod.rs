@@ -65,7 +65,10 @@ pub fn is_delete(kind: RowKind) -> bool {
 #[doc(hidden)]
 pub fn delivery(table: &TableInfo, options: &Options<'_>) -> Result<Delivery> {
     let (key, has_key) = ("sink.delivery-guarantee", !table.primary_key.is_empty());
-    match &*options.required(key)?.trim().to_ascii_lowercase().replace('_', "-") {
+    let Some(guarantee) = options.given(key) else {
+        return Ok(if has_key { Delivery::AfterCheckpointIfPossible } else { Delivery::Unstated });
+    };
+    match &*guarantee.trim().to_ascii_lowercase().replace('_', "-") {
         "exactly-once" if has_key => Ok(Delivery::AfterCheckpoint),
         "exactly-once" => Err(options.invalid(
             key,

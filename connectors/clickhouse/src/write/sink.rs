@@ -21,11 +21,16 @@ impl Write for TableWrite {
         }
     }
 
+    fn last_change_suffices(&self) -> bool {
+        false
+    }
+
     fn delivery(&self) -> Delivery {
         match self.guarantee {
             _ if self.key.is_empty() => Delivery::Unstated,
             Guarantee::ExactlyOnce => Delivery::AfterCheckpoint,
-            Guarantee::ExactlyOnceIfPossible | Guarantee::AtLeastOnce => Delivery::Immediate,
+            Guarantee::ExactlyOnceIfPossible => Delivery::AfterCheckpointIfPossible,
+            Guarantee::AtLeastOnce => Delivery::Immediate,
         }
     }
 

@@ -47,7 +47,9 @@ impl TableWrite {
         };
         let guarantees =
             [("at-least-once", Delivery::Immediate), ("exactly-once", Delivery::AfterCheckpoint)];
-        let delivery = options.choice("sink.delivery-guarantee", &guarantees)?.unwrap_or(Delivery::Immediate);
+        let delivery = options
+            .choice("sink.delivery-guarantee", &guarantees)?
+            .unwrap_or(Delivery::AfterCheckpointIfPossible);
         Ok(TableWrite {
             sink,
             key,
@@ -65,6 +67,10 @@ impl Write for TableWrite {
 
     fn key(&self) -> Option<Vec<usize>> {
         (!self.declares_key).then(|| vec![self.key])
+    }
+
+    fn last_change_suffices(&self) -> bool {
+        false
     }
 
     fn delivery(&self) -> Delivery {

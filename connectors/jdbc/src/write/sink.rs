@@ -6,6 +6,7 @@ use flott_connector_base::write::{Destination, UpsertSink};
 use flott_dataflow::api::ChangeStream;
 use flott_schema::Result;
 use flott_types::connector::{Changelog, Delivery, Write};
+use flott_types::held::JointWrite;
 
 use super::append::AppendSink;
 use super::options::{Guarantee, TableWrite};
@@ -40,8 +41,14 @@ impl Write for TableWrite {
         match self.guarantee {
             _ if self.key.is_empty() => Delivery::Unstated,
             Guarantee::ExactlyOnce => Delivery::AfterCheckpoint,
-            Guarantee::ExactlyOnceIfPossible | Guarantee::AtLeastOnce => Delivery::Immediate,
+            Guarantee::ExactlyOnceIfPossible => Delivery::AfterCheckpointIfPossible,
+            Guarantee::AtLeastOnce => Delivery::Immediate,
         }
+    }
+
+    fn joint(&self) -> Option<JointWrite> {
+        let (group, member) = (self.table.login.clone(), Arc::new(self.clone()));
+        Some(JointWrite { group, member, build: super::atomic::build })
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {

@@ -33,11 +33,20 @@ impl Target {
     }
 
     pub fn transaction<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        self.connection.execute("BEGIN")?;
-        let result = work(self).and_then(|value| self.connection.execute("COMMIT").map(|_| value));
-        if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::Io) {
-            self.connection.execute("ROLLBACK")?;
-        }
-        result
+        in_transaction(self, |target| &mut *target.connection, work)
     }
+}
+
+/// Runs `work` in a transaction of the owner's connection.
+pub fn in_transaction<O, T>(
+    owner: &mut O,
+    connection: fn(&mut O) -> &mut dyn Connection,
+    work: impl FnOnce(&mut O) -> Result<T>,
+) -> Result<T> {
+    connection(owner).execute("BEGIN")?;
+    let result = work(owner).and_then(|value| connection(owner).execute("COMMIT").map(|_| value));
+    if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::Io) {
+        connection(owner).execute("ROLLBACK")?;
+    }
+    result
 }

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use mongodb::bson::RawBsonRef;
 use serde::{Deserialize, Serialize};
 
+use flott_dataflow::cut::Cut;
+
 use crate::read::Id;
 use crate::values::compare;
 
@@ -22,10 +24,21 @@ pub struct Progress {
     pub scans: BTreeMap<String, BTreeMap<String, Copying>>,
     /// For each scan, its options `database` and `collection`. A restore reads the collections that it adds to them.
     pub selections: BTreeMap<String, (String, String)>,
+    /// Whether no transaction is read in part. After a restore only the stream can tell.
+    #[serde(skip)]
+    pub is_between_transactions: bool,
 }
 
 impl flott_cdc::Progress for Progress {
     const VERSION: u8 = 1;
+
+    fn cut(&self) -> Cut {
+        match self.scans.values().flat_map(BTreeMap::values).all(|copy| copy.last == Bound::End) {
+            _ if self.position.is_some() && !self.is_between_transactions => Cut::Partial,
+            true => Cut::Whole,
+            false => Cut::Snapshotting,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -132,7 +145,7 @@ mod tests {
     fn sample() -> Progress {
         let scans = [("s".into(), [("d.c".into(), Copying::new(false))].into())].into();
         let selections = [("s".into(), ("d".into(), "c".into()))].into();
-        let mut progress = Progress { position: None, scans, selections };
+        let mut progress = Progress { position: None, scans, selections, ..Progress::default() };
         for (time, last) in [(1, 5), (2, 7), (2, 9)] {
             progress.move_to(&Position { token: Some(vec![7]), time });
             progress.read("s", "d.c", &Bound::At(Id(rawdoc! { "_id": last }.into_bytes())));

@@ -1,6 +1,6 @@
 //! One thread reads the stream and the snapshot in turn. The position keeps moving, so a snapshot may outlast the oplog.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flott_cdc::{Capture, Origin};
 use flott_connector_base::retry::{Backoff, Retry};
@@ -18,6 +18,9 @@ use crate::read::{Id, Range, projection};
 
 /// How long the stream waits for changes between chunks.
 const GLANCE: Duration = Duration::from_millis(1);
+/// No event marks the end of a transaction, but an empty answer does. So for a time after one, the stream waits briefly.
+const BRIEF_WAIT: Duration = Duration::from_millis(20);
+const BRIEF_FOR: Duration = Duration::from_secs(10);
 /// The codes of a server that cannot read as of a time: it is too old itself, or no longer has that state.
 const NO_SNAPSHOT: [i32; 6] = [2, 72, 115, 239, 246, 272];
 
@@ -42,6 +45,9 @@ struct Session<'a> {
     stream: Option<Cursor>,
     /// The fragments so far of an event above 16 MB.
     fragments: Option<RawDocumentBuf>,
+    /// The time of a transaction that may have more events.
+    transaction: Option<Time>,
+    last_transaction: Option<Instant>,
 }
 
 impl<'a> Session<'a> {
@@ -51,7 +57,19 @@ impl<'a> Session<'a> {
             Connection::open(server, &format!("MongoDB at {}", server.hosts), capture.output.stop())?;
         let splits_events = start::prepare(capture, &connection)?;
         let (progress, changes) = (capture.output.progress(), Changes::new(capture));
-        Ok(Session { capture, connection, splits_events, progress, changes, stream: None, fragments: None })
+        let transaction = (!progress.is_between_transactions).then(|| progress.time());
+        let (stream, fragments, last_transaction) = (None, None, transaction.map(|_| Instant::now()));
+        Ok(Session {
+            capture,
+            connection,
+            splits_events,
+            progress,
+            changes,
+            stream,
+            fragments,
+            transaction,
+            last_transaction,
+        })
     }
 
     fn run(mut self, backoff: &mut Backoff) -> Result<()> {
@@ -64,9 +82,16 @@ impl<'a> Session<'a> {
             }
         }
         self.stream = None;
+        let (usual, mut wait) = (self.capture.settings[0].poll_wait, Duration::ZERO);
         while self.progress.position.is_some() {
+            let is_brief = self.last_transaction.is_some_and(|last| last.elapsed() < BRIEF_FOR);
+            let wanted = if is_brief { usual.min(BRIEF_WAIT) } else { usual };
+            // A cursor keeps the wait that it was opened with.
+            if std::mem::replace(&mut wait, wanted) != wanted {
+                self.stream = None;
+            }
             let was_open = self.stream.is_some();
-            self.poll(self.capture.settings[0].poll_wait)?;
+            self.poll(wait)?;
             if was_open {
                 backoff.reset();
             }
@@ -80,7 +105,11 @@ impl<'a> Session<'a> {
     }
 
     fn move_to(&mut self, position: Position) -> Result<()> {
-        self.send(move |progress| progress.move_to(&position))
+        let is_between = self.transaction.is_none();
+        self.send(move |progress| {
+            progress.move_to(&position);
+            progress.is_between_transactions = is_between;
+        })
     }
 
     /// Reads the changes up to now, and not those that come meanwhile.
@@ -97,6 +126,7 @@ impl<'a> Session<'a> {
     /// Reads one answer of the stream. Returns the server's time, unless the stream had nothing.
     fn poll(&mut self, wait: Duration) -> Result<Option<Time>> {
         let Some(position) = &self.progress.position else { return Ok(None) };
+        let was_open = self.stream.is_some();
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
@@ -126,7 +156,10 @@ impl<'a> Session<'a> {
             }
         }
         let after = position_after(answer, position.time).filter(|_| self.fragments.is_none());
-        self.move_to(after.unwrap_or(position))?;
+        let position = after.unwrap_or(position);
+        self.transaction
+            .take_if(|time| is_empty && was_open && self.fragments.is_none() || position.time > *time);
+        self.move_to(position)?;
         Ok(answered_at(answer).filter(|_| !is_empty))
     }
 
@@ -142,6 +175,14 @@ impl<'a> Session<'a> {
         }
         if let Some(whole) = &whole {
             event = Event::parse(whole)?;
+        }
+        // A barrier may wait for the end of a transaction that was sent in part.
+        let has_ended = self.transaction.take_if(|time| *time != event.time).is_some();
+        if has_ended && (!self.progress.is_between_transactions || self.changes.batches().is_half_full()) {
+            self.move_to(position.clone())?;
+        }
+        if event.is_in_transaction && self.transaction.replace(event.time).is_none() {
+            self.last_transaction = Some(Instant::now());
         }
         let moved = moves.find(&self.connection, &event)?;
         event.moved = moved.as_deref();

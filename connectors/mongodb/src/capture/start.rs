@@ -71,6 +71,7 @@ pub fn prepare(capture: &Capture<MongoDb>, connection: &Connection) -> Result<bo
         capture.settings[0].start_seconds.map(|seconds| (Time::from(seconds) << 32).saturating_sub(1));
     let start = given.or(now).filter(|_| follows).map(|time| Position { token: None, time });
     let is_new = known.position.is_none() && follows;
+    next.is_between_transactions = is_new || known.is_between_transactions;
     next.position = known.position.or(start);
     capture.output.advance(move |progress| progress.clone_from(&next))?;
     if is_new && given.is_none() {

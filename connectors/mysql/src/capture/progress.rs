@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use flott_dataflow::cut::Cut;
+
 use super::binlog::gtid::{Gtid, GtidSet};
 use super::schema::{Layout, TableName};
 
@@ -30,6 +32,14 @@ pub struct Progress {
 
 impl flott_cdc::Progress for Progress {
     const VERSION: u8 = 1;
+
+    fn cut(&self) -> Cut {
+        match self.tables.values().flat_map(BTreeMap::values).all(|copied| *copied == Copied::All) {
+            _ if !self.sent.is_empty() => Cut::Partial,
+            true => Cut::Whole,
+            false => Cut::Snapshotting,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

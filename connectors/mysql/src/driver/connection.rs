@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flott_connector_base::columns::Cells;
-use flott_jdbc::{Driver, EachRow, Field, Relation, Server, ServerColumn, Url, Values};
+use flott_jdbc::{Constraints, Driver, EachRow, Field, Relation, Server, ServerColumn, Url, Values};
 use flott_schema::{ErrorKind, Result};
 use flott_types::connector::TableConnector;
 use flott_types::{Type, ZoneId};
@@ -140,6 +140,19 @@ impl flott_jdbc::Connection for Session {
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {
         writes::delete(self, table, key, keys)
+    }
+
+    fn constraints(&mut self, table: &Relation) -> Result<Constraints> {
+        super::constraints::read(&mut self.client, table)
+    }
+
+    fn spare_value(&self, column: &ServerColumn) -> Option<String> {
+        super::constraints::spare_value(column)
+    }
+
+    fn update(&mut self, table: &Relation, assignments: &str, key: &[Field], keys: Values<'_>) -> Result<()> {
+        let head = format!("UPDATE {} SET {assignments} WHERE ", quote::table(&table.schema, &table.name));
+        writes::by_keys(self, &head, key, keys)
     }
 
     fn create_log(&self, name: &str, columns: &str) -> Vec<String> {

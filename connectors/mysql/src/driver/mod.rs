@@ -4,6 +4,7 @@
 //! the statements, with the values of `literals`. Only plain SQL is sent, since other databases speak this protocol too.
 
 mod connection;
+mod constraints;
 mod literals;
 mod reads;
 mod session;

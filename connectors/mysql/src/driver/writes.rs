@@ -127,15 +127,19 @@ fn insert(
 }
 
 pub fn delete(session: &mut Session, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {
+    by_keys(session, &format!("DELETE FROM {} WHERE ", quote::table(&table.schema, &table.name)), key, keys)
+}
+
+/// Runs a statement that ends with `WHERE` for the rows with these keys.
+pub fn by_keys(session: &mut Session, head: &str, key: &[Field], keys: Values<'_>) -> Result<()> {
     let names: Vec<String> = key.iter().map(|field| quote::name(&field.column.name)).collect();
     let has_nulls = |cells: &Cells| keys.rows.iter().any(|row| cells.is_null(*row as usize));
     // Not all servers use an index for a list of rows.
     let is_list = key.len() == 1 && !has_spellings(&key[0]) && !keys.columns.iter().any(has_nulls);
-    let head = format!("DELETE FROM {} WHERE ", quote::table(&table.schema, &table.name));
     let list = format!("{head}{} IN (", names[0]);
     let shape = match is_list {
         true => Shape { head: &list, separator: ",", tail: ")", rows_max: KEYS_PER_LIST },
-        false => Shape { head: &head, separator: " OR ", tail: "", rows_max: KEYS_PER_OR },
+        false => Shape { head, separator: " OR ", tail: "", rows_max: KEYS_PER_OR },
     };
     let mut is_mixed = false;
     let deleted = with_literals(session, key, Purpose::Delete, |client, literals| {

@@ -145,7 +145,9 @@ impl Stream<'_> {
             if is_boundary {
                 self.clear_ghosts()?;
             }
-            if self.changes.batches.is_full() {
+            // A barrier may wait for the end of a transaction that was sent in part.
+            let is_due = is_boundary && (self.sent.sent.1 > 0 || self.changes.batches.is_half_full());
+            if is_due || self.changes.batches.is_full() {
                 self.send()?;
             }
             if bytes >= TURN_BYTES || waits && !open(&mut self.connection)?.has_message() {

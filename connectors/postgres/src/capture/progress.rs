@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use flott_dataflow::cut::Cut;
+
 use super::chunks::Chunks;
 use super::key::{Key, KeyValues};
 
@@ -39,6 +41,14 @@ pub struct Progress {
 
 impl flott_cdc::Progress for Progress {
     const VERSION: u8 = 1;
+
+    fn cut(&self) -> Cut {
+        match self.position.sent {
+            (_, 1..) => Cut::Partial,
+            _ if self.tables.iter().any(|table| table.chunks.is_some()) => Cut::Snapshotting,
+            _ => Cut::Whole,
+        }
+    }
 }
 
 /// The log that positions refer to.

@@ -135,8 +135,13 @@ impl<'a> Session<'a> {
     /// The check at the start. It changes nothing on the server.
     fn inspect(&self, control: &mut Connection, catalog: &Catalog) -> Result<Setup> {
         let (capture, stored) = (self.capture, self.capture.output.progress().slot);
-        let name = stored.as_ref().map(|slot| &slot.name).or(self.settings.slot.as_ref());
-        let (name, is_new) = (name.map_or("flink".to_string(), Clone::clone), stored.is_none());
+        let (given, is_new) = (self.settings.slot.as_deref().unwrap_or("flink"), stored.is_none());
+        let name = match (&stored, &capture.implied_for) {
+            (Some(slot), _) => slot.name.clone(),
+            // The named slot may be that of a job which the user has given checkpoints.
+            (None, Some(job)) => format!("{given:.50}_{job}"),
+            (None, None) => given.into(),
+        };
         // Without checkpoints, the named slot may be another job's.
         let is_named = !is_new || capture.takes_checkpoints || capture.startup() == Startup::Committed;
         let found = if is_named { slot::find(control, &name)? } else { None };
@@ -144,8 +149,8 @@ impl<'a> Session<'a> {
         let (user, mut problems) = (&self.settings.login.user, Problems::default());
         check::server(control, user, needs_slot, &mut problems)?;
         check::tables(control, user, &capture.tables, catalog, &mut problems)?;
-        let given = stored.as_ref().map(|slot| &slot.publication).or(self.settings.publication.as_ref());
-        let publication = Publication::choose(control, given.map(String::as_str), &name, catalog)?;
+        let chosen = stored.as_ref().map(|slot| &slot.publication).or(self.settings.publication.as_ref());
+        let publication = Publication::choose(control, chosen.map(String::as_str), given, catalog)?;
         publication.check(catalog, self.settings.may_publish, &mut problems);
         if let Some(flaw) = found.as_ref().and_then(|found| found.flaw(&name)).filter(|_| is_new) {
             problems.add(flaw, format!("set another 'slot.name', or {}", slot::dropping(&name)));
@@ -218,7 +223,13 @@ impl<'a> Session<'a> {
             (None, _) if found.is_some() => slot::copy(replication, name, &own)?,
             (None, _) => slot::create(replication, &own, is_temporary, self.settings.has_failover)?,
         };
-        if found.is_none() && !is_temporary {
+        if capture.implied_for.is_some() && !is_temporary {
+            slot::drop_after_job(capture.job, &self.settings.login, name);
+            self.say(format!(
+                "the slot '{name}' keeps the server's log for the job's restarts; if the job is killed, fails or runs on a cluster, then after its end run {}",
+                slot::dropping(name)
+            ));
+        } else if found.is_none() && !is_temporary {
             self.say_that_slot_stays(name);
         }
         if confirmed.is_some_and(|confirmed| confirmed < from) {
@@ -341,7 +352,10 @@ impl<'a> Session<'a> {
         for name in
             capture.settings.iter().flat_map(|settings| &settings.slot).filter(|name| **name != slot.name)
         {
-            if !slot.is_temporary && slot::find(control, name)?.is_some_and(|other| !other.is_read()) {
+            if !slot.is_temporary
+                && capture.implied_for.is_none()
+                && slot::find(control, name)?.is_some_and(|other| !other.is_read())
+            {
                 let (own, dropping) = (&slot.name, slot::dropping(name));
                 self.say(format!(
                     "the job's tables share the slot '{own}'; '{name}' keeps the log for nobody: {dropping}"

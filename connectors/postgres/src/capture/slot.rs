@@ -2,13 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use flott_connector_base::retry::{Stop, transient};
-use flott_dataflow::notices;
+use flott_connector_base::retry::{Retry, Stop, transient};
+use flott_dataflow::{cleanups, notices};
+use flott_schema::ids::JobId;
 use flott_schema::{Error, Result};
 
 use super::catalog::{row, rows};
 use super::progress::{Lsn, Progress, Slot};
-use crate::client::{Connection, quote_literal, quote_name};
+use crate::client::{Connection, Settings, quote_literal, quote_name};
 
 /// The remedy where changes are lost. A new snapshot cannot tell which rows were deleted meanwhile.
 pub const START_ANEW: &str =
@@ -44,6 +45,26 @@ pub fn find(connection: &mut Connection, name: &str) -> Result<Option<FoundSlot>
 
 pub fn dropping(name: &str) -> String {
     format!("SELECT pg_drop_replication_slot('{name}');")
+}
+
+/// Drops a slot once its job has ended and cannot be resumed.
+pub fn drop_after_job(job: JobId, login: &Settings, name: &str) {
+    let (login, slot) = (login.clone(), name.to_string());
+    cleanups::register(job, &format!("{} {} {name}", login.host, login.port), move || {
+        // The server may take a moment to see that the slot's reader has gone.
+        let retry = Retry { patience: Duration::from_secs(5), ..Retry::default() };
+        let sql = format!(
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '{slot}'"
+        );
+        let login = Settings { connect_timeout: retry.patience, ..login };
+        if let Err(error) = retry.run(&Stop::default(), || Connection::connect(&login)?.query(&sql)) {
+            notices::say(&format!(
+                "the slot '{slot}' still keeps the server's log: {}; run {}",
+                error.message(),
+                dropping(&slot)
+            ));
+        }
+    });
 }
 
 impl FoundSlot {

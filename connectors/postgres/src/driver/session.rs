@@ -1,6 +1,6 @@
 //! A connection as the connector `jdbc` uses it.
 
-use flott_jdbc::{EachRow, Field, Relation, ServerColumn, Values};
+use flott_jdbc::{Constraints, EachRow, Field, Relation, ServerColumn, Values};
 use flott_schema::Result;
 use flott_types::ZoneId;
 
@@ -71,7 +71,7 @@ impl flott_jdbc::Connection for Session {
 
     fn upsert(&mut self, table: &Relation, fields: &[Field], key: &[usize], rows: Values<'_>) -> Result<()> {
         let name = |at: usize| quote_name(&fields[at].column.name);
-        let others = (0..fields.len()).filter(|at| !key.contains(at));
+        let others = (0..fields.len()).filter(|at| !key.contains(at) || tables::has_spellings(&fields[*at]));
         let changes: Vec<String> = others.map(|at| format!("{0} = EXCLUDED.{0}", name(at))).collect();
         let action =
             if changes.is_empty() { "NOTHING".into() } else { format!("UPDATE SET {}", changes.join(", ")) };
@@ -81,6 +81,18 @@ impl flott_jdbc::Connection for Session {
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {
         self.remove(table, key, keys)
+    }
+
+    fn constraints(&mut self, table: &Relation) -> Result<Constraints> {
+        super::constraints::read(&mut self.connection, table)
+    }
+
+    fn spare_value(&self, column: &ServerColumn) -> Option<String> {
+        super::constraints::spare_value(column)
+    }
+
+    fn update(&mut self, table: &Relation, assignments: &str, key: &[Field], keys: Values<'_>) -> Result<()> {
+        self.assign(table, assignments, key, keys)
     }
 
     fn create_log(&self, name: &str, columns: &str) -> Vec<String> {

@@ -1,6 +1,6 @@
 //! What the server's catalog says of tables and types.
 
-use flott_jdbc::{Relation, ServerColumn};
+use flott_jdbc::{Field, Relation, ServerColumn};
 use flott_schema::Result;
 use flott_types::Type;
 
@@ -8,6 +8,7 @@ use crate::client::{Connection, TextRow};
 use crate::values::Kind;
 
 /// A `type_id` is the oid of the type under any domains. Above it are the oid of its items, and these flags.
+const FOLDS: u64 = 1 << 61;
 const IS_ARRAY: u64 = 1 << 62;
 const IS_ENUM: u64 = 1 << 63;
 const ITEM_BITS: u64 = 0xffff;
@@ -25,11 +26,17 @@ pub fn kind(column: &ServerColumn) -> Kind {
     }
 }
 
+/// Whether the server takes two of our keys, such as `a` and `A`, for one. An upsert then stores the key's spelling,
+/// and a delete takes no other.
+pub fn has_spellings(key: &Field) -> bool {
+    key.ty == Type::String && key.column.type_id & FOLDS != 0
+}
+
 pub fn first_column(rows: Vec<TextRow>) -> Vec<String> {
     rows.into_iter().filter_map(|row| row.into_iter().next()?).collect()
 }
 
-fn cell(row: &TextRow, at: usize) -> &str {
+pub fn cell(row: &TextRow, at: usize) -> &str {
     row.get(at).and_then(Option::as_deref).unwrap_or_default()
 }
 
@@ -56,11 +63,15 @@ pub fn relation(connection: &mut Connection, schema: Option<&str>, name: &str) -
         return Ok(None);
     };
     let oid = [cell(&row, 0)];
-    let described = connection.query_with(
-        "SELECT attname, atttypid, atttypmod, attnotnull, attndims, attnum FROM pg_attribute \
-         WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
-        &oid,
-    )?;
+    let folds = match connection.version() {
+        12.. => "EXISTS (SELECT FROM pg_collation WHERE oid = attcollation AND NOT collisdeterministic)",
+        _ => "false",
+    };
+    let sql = format!(
+        "SELECT attname, atttypid, atttypmod, attnotnull, attndims, attnum, {folds} FROM pg_attribute \
+         WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
+    );
+    let described = connection.query_with(&sql, &oid)?;
     let typed =
         |row| (cell(row, 0).into(), cell(row, 1).parse().unwrap_or(0), cell(row, 2).parse().unwrap_or(-1));
     let mut relation = Relation {
@@ -75,6 +86,9 @@ pub fn relation(connection: &mut Connection, schema: Option<&str>, name: &str) -
     };
     for (column, row) in relation.columns.iter_mut().zip(&described) {
         column.is_nullable = cell(row, 3) != "t";
+        if cell(row, 6) == "t" || column.type_name.ends_with("citext") {
+            column.type_id |= FOLDS;
+        }
         for _ in 1..cell(row, 4).parse().unwrap_or(0).min(6) {
             column.natural = Type::Array(Box::new(column.natural.clone()));
         }

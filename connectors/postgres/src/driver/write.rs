@@ -6,7 +6,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use flott_types::Type;
 
 use super::session::Session;
-use super::tables::kind;
+use super::tables::{has_spellings, kind};
 use crate::client::{Parameter, quote_name};
 use crate::values::encode::{is_writable, write_field, write_item};
 use crate::values::{Kind, text_form};
@@ -65,8 +65,28 @@ impl Session {
     }
 
     pub fn remove(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {
-        let (keys, matches) = self.keys(key, keys, true)?;
+        let (keys, mut matches) = self.keys(key, keys, true)?;
+        for (at, field) in key.iter().enumerate().filter(|(_, field)| has_spellings(field)) {
+            matches +=
+                &format!(" AND t.{}::text COLLATE \"C\" = k.c{at}::text", quote_name(&field.column.name));
+        }
         self.run(&format!("DELETE FROM {} t USING {keys} WHERE {matches}", quoted(table)), key)
+    }
+
+    pub fn assign(
+        &mut self,
+        table: &Relation,
+        assignments: &str,
+        key: &[Field],
+        keys: Values<'_>,
+    ) -> Result<()> {
+        let (keys, matches) = self.keys(key, keys, true)?;
+        // In a subquery, so that the names of the keys cannot hide those of the table.
+        let sql = format!(
+            "UPDATE {} t SET {assignments} WHERE EXISTS (SELECT FROM {keys} WHERE {matches})",
+            quoted(table)
+        );
+        self.run(&sql, key)
     }
 
     /// Makes parameters of keys. Returns them as the table `k`, and the condition that joins it with `t`. A key that its

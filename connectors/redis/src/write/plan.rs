@@ -56,21 +56,22 @@ impl RedisWrite {
             format!("table '{name}' may get a row twice after a failure, since {repeats}; {instead}")
         });
         let guarantees = [("at-least-once", false), ("exactly-once", true), ("none", false)];
-        let delivery = match options.choice("sink.delivery-guarantee", &guarantees)? == Some(true) {
-            true if !encoding.is_idempotent() => {
+        let delivery = match options.choice("sink.delivery-guarantee", &guarantees)? {
+            Some(true) if !encoding.is_idempotent() => {
                 return Err(Error::configuration(format!(
                     "exactly once is not possible, since {repeats}; {instead}"
                 )));
             }
-            true if encoding.replaces() => Delivery::AfterCheckpoint,
-            true => {
+            Some(true) if encoding.replaces() => Delivery::AfterCheckpoint,
+            Some(true) => {
                 return Err(options.invalid(
                     "sink.delivery-guarantee",
                     "'at-least-once', unless rows replace and delete each other",
                 ));
             }
-            false if encoding.replaces() => Delivery::Immediate,
-            false => Delivery::Unstated,
+            None if encoding.replaces() && encoding.is_idempotent() => Delivery::AfterCheckpointIfPossible,
+            _ if encoding.replaces() => Delivery::Immediate,
+            _ => Delivery::Unstated,
         };
         let exchange = match command.effect {
             Effect::Put if command.holds != Holds::Pairs => place.clone(),

@@ -64,6 +64,7 @@ struct Table {
     skips_bad_keys: bool,
     sink: Node,
     guarantee: DeliveryGuarantee,
+    is_guarantee_set: bool,
     accepts_lost_transactions: bool,
     has_fixed_partitions: bool,
     transaction_prefix: String,
@@ -165,6 +166,7 @@ impl Kafka {
                 .filter(|_| options.given("sink.delivery-guarantee").is_none())
                 .or(options.choice("sink.delivery-guarantee", &guarantees)?)
                 .unwrap_or_default(),
+            is_guarantee_set: semantic.is_some() || options.given("sink.delivery-guarantee").is_some(),
             accepts_lost_transactions: options.flag("sink.accept-lost-transactions")?,
             has_fixed_partitions: is_fixed == Some(true),
             transaction_prefix: options

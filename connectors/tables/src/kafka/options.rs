@@ -64,7 +64,7 @@ const SCAN: &[OptionSpec] = &[
 ];
 
 const SINK: &[OptionSpec] = &[
-    OptionSpec::new("sink.delivery-guarantee", "`at-least-once`, `exactly-once` or `none`.")
+    OptionSpec::new("sink.delivery-guarantee", "`at-least-once`, `exactly-once` or `none`. Unless it is set, `upsert-kafka` waits for checkpoints; see [Guarantees](guarantees.md).")
         .default("at-least-once"),
     OptionSpec::new("sink.transactional-id-prefix", "`exactly-once` needs one that no other sink uses."),
     OptionSpec::new(

@@ -14,7 +14,7 @@ use flott_kafka::sink::{
 };
 use flott_schema::{Error, ErrorCode, Result};
 use flott_types::Type;
-use flott_types::connector::{Changelog, Write};
+use flott_types::connector::{Changelog, Delivery, Write};
 use flott_types::text::{to_instant, units_per_second};
 use regex::Regex;
 
@@ -30,6 +30,7 @@ type Row = (usize, Option<Box<ChangeBatch>>);
 pub(super) struct Writing {
     node: Node,
     changelog: Changelog,
+    delivery: Delivery,
     /// The key that spreads changes over writers with their own parallelism.
     exchange: Vec<KeyColumn>,
     sink: KafkaSink<Serializer>,
@@ -68,6 +69,13 @@ impl Writing {
         Ok(Writing {
             node: table.sink.clone(),
             changelog: table.changelog,
+            delivery: match table.guarantee {
+                // Its transactions keep what a failed attempt has written from readers.
+                DeliveryGuarantee::ExactlyOnce => Delivery::Unstated,
+                _ if table.changelog != Changelog::Upsert => Delivery::Unstated,
+                _ if table.is_guarantee_set => Delivery::Immediate,
+                _ => Delivery::AfterCheckpointIfPossible,
+            },
             exchange: exchange(&table)?,
             sink: sink.record_serializer(Serializer::new(table)?).build(),
         })
@@ -77,6 +85,10 @@ impl Writing {
 impl Write for Writing {
     fn changelog(&self) -> Changelog {
         self.changelog
+    }
+
+    fn delivery(&self) -> Delivery {
+        self.delivery
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {

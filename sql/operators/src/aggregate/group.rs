@@ -227,6 +227,25 @@ impl Grouping {
         Ok(())
     }
 
+    /// Adds the row of an aggregate without keys that has had no input.
+    fn push_empty_global(&mut self) -> Result<()> {
+        let Some(group) = self.global.take() else { return Ok(()) };
+        self.groups.begin()?;
+        let slot = self.groups.touch(group, &[]);
+        self.groups.fetch()?;
+        // A group that has expired has had its row.
+        if self.groups.get(slot).2.is_empty() && self.generation == [0] {
+            self.groups.value_mut(slot).extend_from_slice(self.accumulators.empty());
+            if let Some(states) = &mut self.states {
+                states.finish(&mut self.groups, &self.accumulators)?;
+            }
+            let mut row = Vec::new();
+            self.accumulators.results(self.groups.get(slot).2, &mut row)?;
+            self.output.push(RowKind::Insert, &[&row]);
+        }
+        Ok(())
+    }
+
     /// The encoded results of a group that exists.
     fn results<'a>(&self, value: &[u8], buffer: &'a mut Vec<u8>) -> Result<Option<&'a [u8]>> {
         buffer.clear();
@@ -250,21 +269,18 @@ impl Stateful for Grouping {
         self.output.flush(out)
     }
 
+    fn begin(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        // The row would expire unseen, and the next one would not retract it.
+        if !self.expires && matches!(self.spec.emit, Emit::Changes { .. }) {
+            self.push_empty_global()?;
+        }
+        self.output.flush(out)
+    }
+
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         let mut row = Vec::new();
-        if let Some(group) = self.global.take_if(|_| watermark == MAX_WATERMARK) {
-            self.groups.begin()?;
-            let slot = self.groups.touch(group, &[]);
-            self.groups.fetch()?;
-            // A group that has expired has had its row.
-            if self.groups.get(slot).2.is_empty() && self.generation == [0] {
-                self.groups.value_mut(slot).extend_from_slice(self.accumulators.empty());
-                if let Some(states) = &mut self.states {
-                    states.finish(&mut self.groups, &self.accumulators)?;
-                }
-                self.accumulators.results(self.groups.get(slot).2, &mut row)?;
-                self.output.push(RowKind::Insert, &[&row]);
-            }
+        if watermark == MAX_WATERMARK {
+            self.push_empty_global()?;
         }
         if self.deadlines.load_due(&mut self.groups, watermark)? {
             if !self.extremes.is_empty() {

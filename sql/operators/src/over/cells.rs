@@ -6,12 +6,12 @@ use flott_schema::Result;
 use flott_types::Type;
 
 use super::entry::{put_part, take_part};
-use super::exact_sum::ExactSum;
 use super::others::Other;
 use super::queue::Queue;
 use super::spec::{Analytic, Pick};
 use super::store::{Seen, Store};
 use crate::aggregate::{Call, Function, overflow, put_number};
+use crate::exact_sum::ExactSum;
 use crate::row::token::{NULL, put_int, put_wide, take_bytes, take_int, take_wide};
 use crate::row::{Values, float_of};
 

@@ -4,26 +4,26 @@
 //! cannot overtake it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use flott_connectors::Connectors;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::batch::Batch;
-use flott_dataflow::columnar::{ChangeBatch, KeyColumn};
+use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
 use flott_schema::Result;
-use flott_table::hold::Hold;
 use flott_table::join::Prefiltering;
 use flott_table::state::partition_key;
 use flott_table::stateful::{Runner, Signature};
 use flott_table::upserts::Upserting;
 use flott_types::Type;
-use flott_types::connector::{Delivery, TableInfo};
+use flott_types::connector::Changelog;
 
+use super::delivery::Groups;
 use super::node::{Node, Step, shorten};
+use super::passing;
 use super::plan::Plan;
 use super::scan::Scans;
-use super::stateless::{Assigning, Calc, NotNull};
+use super::stateless::{Assigning, Calc};
 use super::stored::novelty;
 use crate::exprs::all_of;
 use crate::former::Feature;
@@ -31,30 +31,18 @@ use crate::table::wall_clock_ms;
 
 const LINEAGE_BYTES_MAX: usize = 600;
 
-/// The rows of a sink, each once its checkpoint is complete.
-fn held(rows: &ChangeStream, table: &TableInfo, types: &[Type], uid: &str) -> ChangeStream {
-    let (key, columns) =
-        (&table.primary_key, types.iter().map(Type::to_string).collect::<Vec<_>>().join(", "));
-    let spec = Arc::new(Hold { table: table.name.clone(), key: key.clone(), types: types.to_vec() });
-    let layout = format!("Hold(key={key:?}) over ({columns})");
-    let signature = Signature { layout, lineage: String::new(), accepts_change: true };
-    let is_hashed = |at: &&usize| !types[**at].is_nested() && types[**at] != Type::Null;
-    rows.key_by(&Vec::from_iter(key.iter().filter(is_hashed).map(|at| KeyColumn::Nullable(*at))))
-        .transform("Hold", move |ctx| Ok(Runner::new(ctx, spec.clone(), signature.clone())))
-        .uid(&format!("{uid}/Hold"))
-}
-
 impl Plan {
     /// Returns the rows of a query, and nothing for inserts.
     pub fn build(&self, env: &StreamEnv) -> Result<Option<ChangeStream>> {
         let (mut streams, mut scans) = (Vec::<ChangeStream>::new(), Scans::new(self, &self.uids));
-        let time_origins = self.time_origins();
+        let (time_origins, copies) = (self.time_origins(), self.copies());
+        let (mut groups, mut errors) = (Groups::default(), Vec::new());
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
             let (name, input) = (format!("{}[{at}]", node.kind), || &streams[inputs[0]]);
             let all: Vec<&ChangeStream> = inputs.iter().map(|input| &streams[*input]).collect();
-            let has_changes = scans.has_changes(at);
+            let keeps_order = scans.keeps_order(at);
             let rows = match &node.step {
                 Step::Scan(_) => scans.build(env, at)?,
                 Step::Lookup(_) => unreachable!("its join has absorbed it"),
@@ -65,7 +53,17 @@ impl Plan {
                 Step::Calc { filter, project } => {
                     let program = Program::new(all_of(filter).as_ref(), project, self.settings.zone)?
                         .with_names(&self.nodes[inputs[0]].0.names);
-                    input().transform(&name, move |ctx| Ok(Calc(ctx.clone(), program.clone()))).uid(&uid)
+                    let retracts = self.nodes[inputs[0]].0.changelog == Changelog::Retract;
+                    if retracts
+                        && !self.settings.is_batch
+                        && filter.iter().chain(project).any(passing::may_fail_in_passing)
+                    {
+                        let (rows, failures) = passing::calc(input(), &name, &uid, program);
+                        errors.push((failures, at));
+                        rows
+                    } else {
+                        input().transform(&name, move |ctx| Ok(Calc(ctx.clone(), program.clone()))).uid(&uid)
+                    }
                 }
                 Step::Union => {
                     inputs[1..].iter().fold(input().clone(), |all, other| all.union(&streams[*other]))
@@ -93,11 +91,12 @@ impl Plan {
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
                     let (spec, ttl) = (spec.spec(node, &self.settings)?, node.ttl(&self.settings));
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
+                    let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";
                     let rows = keyed[0].transform_with(&others, &name, move |ctx| {
-                        let runner = Runner::new(ctx, spec.clone(), signature.clone());
+                        let runner = Runner::new(ctx, spec.clone(), signature.clone()).beginning(begins);
                         Ok(runner.expiring(ttl).timed_by(time_origin.clone()).inheriting(inherited.clone()))
                     });
-                    self.guarded(at, rows.uid(&uid).keep_order(has_changes))?
+                    self.guarded(at, rows.uid(&uid).keep_order(keeps_order))?
                 }
                 Step::Batch(step) => step.build(self, at, &all, &name, &uid)?,
                 Step::HashJoin(step) => step.build(self, at, &all, &name, &uid)?,
@@ -107,32 +106,18 @@ impl Plan {
                     input().transform(&name, move |ctx| Ok(Upserting::new(ctx, spec.clone()))).uid(&uid)
                 }
                 Step::Sink(sink) => {
-                    let name = |at: &usize| (*at, sink.info.columns[*at].name.clone());
-                    let check = NotNull(sink.not_null.iter().map(name).collect(), sink.info.name.clone());
-                    let rows = if check.0.is_empty() {
-                        input().clone()
-                    } else {
-                        input().transform("NotNull", move |_| Ok(check.clone()))
-                    };
-                    let rows = match sink.write.delivery() {
-                        Delivery::AfterCheckpoint if !node.is_bounded => {
-                            held(&rows, &sink.info, &node.types, &uid)
-                        }
-                        _ => rows,
-                    };
-                    // Sorted rows stay sorted if a rescale adds writers to a single one.
-                    let is_single =
-                        sink.info.options.get("sink.parallelism").is_some_and(|tasks| tasks.trim() == "1");
-                    let rows = if is_single { rows.keep_order(true) } else { rows };
-                    match self.is_bounded() {
-                        true => sink.write.build_bounded(rows.clone(), &uid)?,
-                        false => sink.write.build(rows.clone(), &uid)?,
-                    }
-                    rows
+                    self.add_sink((at, sink), input(), copies[at], &mut groups)?;
+                    input().clone()
                 }
             };
             // Each input of a union keeps its own choice.
-            streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(has_changes) });
+            streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(keeps_order) });
+        }
+        self.add_groups(groups)?;
+        let (errors, calcs): (Vec<_>, Vec<usize>) = errors.into_iter().unzip();
+        if let Some(first) = calcs.first() {
+            let is_bounded = calcs.iter().all(|at| self.nodes[*at].0.is_bounded);
+            passing::judge(&errors, &format!("{}/errors", self.uids[*first]), is_bounded);
         }
         self.hold_in(env, &streams);
         Ok(streams.pop().filter(|_| !self.columns().is_empty()))

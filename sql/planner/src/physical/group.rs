@@ -172,7 +172,12 @@ impl Lowering<'_> {
                 format!("{name} cannot retract rows, but its input updates; give it a retract method");
             return Err(located(rel.span, Error::user(message)));
         }
+        let mut sums = "";
         for call in &mut calls {
+            let is_guarded = input.retracts() && self.settings.guards_changes();
+            if let Some(exact) = call.function.exact_for(&call.argument_type).filter(|_| is_guarded) {
+                (call.function, sums) = (exact, ", sums=[exact]");
+            }
             let (distinct, argument) = (
                 if call.is_distinct { "DISTINCT " } else { "" },
                 call.argument.map_or("*", |at| &input.names[at]),
@@ -185,7 +190,8 @@ impl Lowering<'_> {
             input.names[..keys].iter().cloned().chain(calls.iter().map(|call| call.text.clone())).collect();
         let mut types: Vec<Type> =
             input.types[..keys].iter().cloned().chain(used.iter().map(|call| call.ty.clone())).collect();
-        let detail = format!("key=[{}], select=[{}]", names[..keys].join(", "), names[keys..].join(", "));
+        let detail =
+            format!("key=[{}], select=[{}]{sums}", names[..keys].join(", "), names[keys..].join(", "));
         let (emit, changelog) = emission(rel, all_keys, with_before);
         let (kind, timing, spec, state) = if let Some(window) = fused {
             check_time(&rel.inputs[0], window)?;

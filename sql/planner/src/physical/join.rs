@@ -13,6 +13,7 @@ use super::keys::joined;
 use super::lower::Lowering;
 use super::node::{Node, State, Step, joined_names};
 use super::operator::Operator;
+use super::passing::may_fail_in_passing;
 use super::prefilter::Candidate;
 use crate::exprs::{ExprExt, all_of, columns, intern};
 use crate::logical::{JoinKey, Joining, Method, Op, Rel};
@@ -93,6 +94,11 @@ impl Lowering<'_> {
             });
         }
         let positions = lay_out(&rel.inputs, &rest, needed, &mut layouts);
+        // A calc can wait to see whether an error passes.
+        let is_plain = method == Method::Regular && outer == [false; 2] && rel.updates && !rel.is_batch;
+        let failing =
+            rest.iter().position(may_fail_in_passing).filter(|_| is_plain && self.settings.guards_changes());
+        let (rest, later) = rest.split_at(failing.unwrap_or(rest.len()));
         let input = |side: usize| -> Result<Node> {
             // Without chaining a prefilter adds an edge, and unaligned checkpoints identify edges by number.
             let may_drop = !outer[side] && !self.settings.without_rules && !self.settings.without_chaining;
@@ -111,7 +117,7 @@ impl Lowering<'_> {
         };
         let (left, right) = (input(0)?, input(1)?);
         let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);
-        let condition = all_of(&rest).map(|all| all.remap(|at| positions[at]));
+        let condition = all_of(rest).map(|all| all.remap(|at| positions[at]));
         let mut detail = format!(
             "type=[{}], on=[{}]",
             ["inner", "left", "right", "full"][usize::from(outer[0]) + 2 * usize::from(outer[1])],
@@ -205,6 +211,10 @@ impl Lowering<'_> {
             ttl: rel.ttl_ms,
             ..Node::new(kind, detail, step, inputs)
         };
-        Ok(node.select(needed.iter().map(|at| positions[*at])))
+        let columns = needed
+            .iter()
+            .map(|at| Expr::column(positions[*at], node.types[positions[*at]].clone()))
+            .collect();
+        Ok(node.calc(later.iter().map(|one| one.remap(|at| positions[at])).collect(), columns))
     }
 }

@@ -12,6 +12,7 @@ use super::drift::{Drift, Varies};
 use super::keys::Key;
 use super::node::{Node, State, Step, shorten};
 use super::operator::Operator;
+use super::passing::may_fail_in_passing;
 use crate::exprs::{ExprExt, columns, intern};
 use crate::former::Feature;
 use crate::logical::{Chain, Op, Rel};
@@ -42,6 +43,14 @@ pub fn describe(emit: Emit) -> &'static str {
     }
 }
 
+/// Whether the old rows of a relation's updates need no further state.
+fn retracts_cheaply(rel: &Rel) -> bool {
+    match &rel.op {
+        Op::Calc { .. } => retracts_cheaply(&rel.inputs[0]),
+        op => matches!(op, Op::Group { .. } | Op::Rank { .. }),
+    }
+}
+
 fn leaf(rel: &Rel, kind: &'static str, detail: String, step: Step) -> Node {
     let (names, types) = rel.fields.iter().map(|field| (field.name.clone(), field.ty.clone())).unzip();
     Node { names, types, is_bounded: rel.is_bounded, ..Node::new(kind, detail, step, Vec::new()) }
@@ -54,7 +63,10 @@ impl Lowering<'_> {
         let remap = |exprs: &[Expr]| {
             exprs.iter().map(|expr| expr.remap(|at| needed.partition_point(|other| *other < at))).collect()
         };
-        let input = self.lower(rel, &needed, with_before)?;
+        // Only its retraction tells that a row which has failed is gone.
+        let may_fail =
+            self.settings.guards_changes() && filter.iter().chain(project).any(may_fail_in_passing);
+        let input = self.lower(rel, &needed, with_before || may_fail && retracts_cheaply(rel))?;
         let rows = input.rows;
         Ok(Node { rows, ..input.calc(remap(filter), remap(project)) })
     }
@@ -137,6 +149,18 @@ impl Lowering<'_> {
             // Nothing keeps inserts from repeating a key.
             node.keys = vec![Key { columns: source.key(), is_ordered: node.retracts() }];
             node.remembers = has_old_rows && !self.settings.trusts_whole_rows && !source.is_exact();
+        }
+        let shards = source.scan.shard_metadata();
+        if source.is_exact() && !shards.is_empty() && !node.keys.is_empty() && self.settings.guards_changes()
+        {
+            // A row that moves is in two shards for a time, so only with its shard does a key have one row.
+            let declared = |name: &&str| info.metadata.iter().position(|column| column.name == *name);
+            let shard = shards
+                .iter()
+                .map(|name| Some(info.columns.len() + declared(name)?))
+                .collect::<Option<Vec<_>>>();
+            let key = node.keys.remove(0);
+            node.keys.extend(shard.map(|shard| key.with(shard)).into_iter().chain([key.unordered()]));
         }
         if source.is_exact() {
             let varies =

@@ -11,7 +11,7 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::Span;
 use flott_table::stateful::Inherited;
 use flott_types::Column;
-use flott_types::connector::{Changelog, Delivery, ScanRequest, TableInfo};
+use flott_types::connector::{Changelog, ScanRequest, TableInfo};
 
 use super::lower::Lowering;
 use super::node::{Bound, Node, Step};
@@ -29,6 +29,8 @@ pub struct Plan {
     pub(super) roots: Vec<usize>,
     /// See [`Plan::as_part`].
     pub(super) is_part: bool,
+    /// See [`Plan::in_program`].
+    pub(super) is_in_program: bool,
     pub(super) settings: PlannerSettings,
     /// What scans were told of the rows that are needed. It changes no result, so snapshots do not describe it.
     pub(super) pushed: BTreeMap<usize, String>,
@@ -207,43 +209,20 @@ impl Plan {
             ));
             grows.into_iter().chain(drifts.map(caution)).map(move |warning| (self.place(at), warning))
         };
-        let stale =
-            self.stale_rows().into_iter().chain(self.unordered_journals()).map(|text| (None, caution(text)));
+        let stale = self.stale_rows().chain(self.unordered_journals()).map(|text| (None, caution(text)));
         self.nodes.iter().enumerate().flat_map(warnings).chain(stale).collect()
     }
 
     /// Tables under `FROM_CHANGELOG` that are read in no order.
     fn unordered_journals(&self) -> Vec<String> {
-        const ORDERED: [&str; 3] = ["filesystem", "kafka", "redis"];
         let warning = |((node, _), is_journal): (&(Node, _), bool)| {
             let Step::Scan(source) = &node.step else { return None };
-            (is_journal && !ORDERED.contains(&source.info.options.get("connector")?.as_str())).then(|| format!(
+            (is_journal && !source.keeps_order()).then(|| format!(
                 "the rows of table '{}' have no order, so in FROM_CHANGELOG a retraction can overtake its row; read the changes from Kafka or from files",
                 source.info.name
             ))
         };
         self.nodes.iter().zip(self.journals()).filter_map(warning).collect()
-    }
-
-    /// Sinks in which a failed attempt can leave a row that the replay never touches.
-    fn stale_rows(&self) -> Vec<String> {
-        // For each node, the kind of an operator up to it whose passing results depend on timing.
-        let (mut causes, mut warnings) = (Vec::<Option<&str>>::new(), Vec::new());
-        for (node, inputs) in &self.nodes {
-            let is_timed = matches!(node.kind, "Join" | "Rank") && node.retracts() && !node.is_bounded;
-            let cause = inputs.iter().find_map(|input| causes[*input]).or(is_timed.then_some(node.kind));
-            if let (Step::Sink(sink), Some(cause)) = (&node.step, cause)
-                && sink.write.delivery() == Delivery::Immediate
-            {
-                warnings.push(format!(
-                    "after a failure, table '{}' can keep a row that its {cause} had only for a moment; to rule that out, set \
-                     'sink.delivery-guarantee' = 'exactly-once', which writes at each checkpoint",
-                    sink.info.name
-                ));
-            }
-            causes.push(cause);
-        }
-        warnings
     }
 
     /// Each node's keys, conditions and expressions, with the name that its operator has in the job graph.
@@ -269,6 +248,9 @@ impl Plan {
             _ = write!(text, "{indent}#{at} {}({}) changelog=[{kinds}]", node.kind, node.detail);
             if let Some(pushed) = self.pushed.get(&at) {
                 _ = write!(text, " pushed=[{pushed}]");
+            }
+            if let Some(delivery) = self.describe_delivery(node) {
+                _ = write!(text, " delivery=[{delivery}]");
             }
             if let Some(state) = node.state() {
                 let unlimited = if node.is_bounded { "bounded by the input" } else { "UNBOUNDED" };

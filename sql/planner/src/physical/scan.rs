@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, Result};
+use flott_table::aggregate::Call;
 use flott_types::connector::{Changelog, ScanRequest, SharedScan};
 
 use super::node::{Node, Step};
+use super::operator::Operator;
 use super::plan::Plan;
 use super::remember::key_columns;
 use super::stateless::Check;
@@ -24,6 +26,7 @@ pub struct Scans<'a> {
     /// Those that are pruned, or read in order.
     adapted: BTreeMap<usize, Source>,
     journals: Vec<bool>,
+    orders: Vec<bool>,
     /// Streams that were built together with an earlier scan.
     built: BTreeMap<usize, ChangeStream>,
 }
@@ -39,12 +42,12 @@ impl<'a> Scans<'a> {
             adapted.extend(ordered.map(|scan| source.with_scan(scan)).or(pruned).map(|source| (at, source)));
             sources.insert(at, &**source);
         }
-        Scans { plan, uids, sources, adapted, journals, built: BTreeMap::new() }
+        Scans { plan, uids, sources, adapted, journals, orders: plan.orders(), built: BTreeMap::new() }
     }
 
-    /// Whether the rows of a node are changes, or will be read as changes.
-    pub fn has_changes(&self, at: usize) -> bool {
-        self.plan.nodes[at].0.changelog != Changelog::Append || self.journals[at]
+    /// Whether the rows of a node must stay in their order: they are changes, or a result depends on it.
+    pub fn keeps_order(&self, at: usize) -> bool {
+        self.plan.nodes[at].0.changelog != Changelog::Append || self.journals[at] || self.orders[at]
     }
 
     fn source(&self, at: usize) -> &Source {
@@ -92,7 +95,12 @@ impl<'a> Scans<'a> {
         };
         let (plan, source) = (self.plan, self.source(at));
         let node = &plan.nodes[at].0;
-        rows = rows.keep_order(self.has_changes(at));
+        // Several tasks would each read a range of the table's key.
+        let has_parts = source.scan.is_bounded() && source.scan.shared().is_none() && !source.keeps_order();
+        if self.journals[at] && has_parts && plan.streams.is_none() {
+            rows = rows.parallelism(1);
+        }
+        rows = rows.keep_order(self.keeps_order(at));
         // From one task to many, only a key can spread the rows.
         if source.scan.is_single_task() {
             rows = match &source.info.primary_key[..] {
@@ -121,6 +129,29 @@ impl Plan {
     pub(super) fn readers(&self, of: usize) -> impl Iterator<Item = (usize, &Node)> {
         let readers = self.nodes.iter().enumerate().filter(move |(_, (_, inputs))| inputs.contains(&of));
         readers.map(|(at, (node, _))| (at, node))
+    }
+
+    /// For each node, whether a later result depends on the order of its rows.
+    fn orders(&self) -> Vec<bool> {
+        let mut orders = vec![false; self.nodes.len()];
+        for (at, (node, inputs)) in self.nodes.iter().enumerate().rev() {
+            let is_ordered = |calls: &[Call]| calls.iter().any(|call| call.function.is_ordered());
+            let depends = match &node.step {
+                Step::Sink(sink) => !sink.info.primary_key.is_empty(),
+                Step::Stateful { spec: Operator::Group { spec, .. }, .. } => is_ordered(&spec.calls),
+                Step::Stateful {
+                    spec: Operator::Sliced(spec) | Operator::CountingDistinct(spec), ..
+                } => is_ordered(&spec.calls),
+                Step::Stateful {
+                    spec: Operator::Join { .. } | Operator::MultiJoin(_) | Operator::WindowJoin { .. },
+                    ..
+                } => false,
+                step => matches!(step, Step::Stateful { .. }),
+            };
+            let keeps = !self.settings.is_batch && (depends || orders[at]);
+            inputs.iter().for_each(|input| orders[*input] |= keeps);
+        }
+        orders
     }
 
     /// For each node, the columns and tables that the watermarks below it are computed from.

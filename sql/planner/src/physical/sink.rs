@@ -87,7 +87,8 @@ impl Lowering<'_> {
             _ if !upserts => node.pin(),
             _ => {}
         }
-        if upserts && !key.is_empty() && node.retracts() && rel.is_captured() {
+        let has_old_rows = self.settings.guards_changes() && node.changelog == Changelog::Retract;
+        if upserts && !key.is_empty() && node.retracts() && (rel.is_captured() || has_old_rows) {
             node = node.upserts(key, !is_mirror);
         }
         Ok(Node::sink(sink, node))

@@ -70,6 +70,12 @@ pub struct NotNull(pub Vec<(usize, String)>, pub String);
 
 impl ColumnarOperator for NotNull {
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        self.check(&batch).and_then(|()| out.push(batch))
+    }
+}
+
+impl NotNull {
+    pub fn check(&self, batch: &ChangeBatch) -> Result<()> {
         // A delete may have only its key.
         let has_null = |column: &dyn Array| {
             let nulls = column.logical_nulls().filter(|nulls| nulls.null_count() > 0);
@@ -85,7 +91,7 @@ impl ColumnarOperator for NotNull {
                     .about(name)
                     .with_remedy("filter such rows out, or SET 'table.exec.sink.not-null-enforcer' = 'DROP'"))
             }
-            None => out.push(batch),
+            None => Ok(()),
         }
     }
 }

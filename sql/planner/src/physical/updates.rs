@@ -1,7 +1,6 @@
 //! Tells streaming joins the unique keys of their inputs, and whether changes that cancel may emit nothing.
 
 use flott_table::join::StreamingJoin;
-use flott_types::connector::Delivery;
 
 use super::node::{Node, Step};
 use super::operator::Operator;
@@ -37,7 +36,7 @@ pub fn rewrite(mut node: Node, settings: &PlannerSettings) -> Node {
         join.cancels = join.retracts != [false; 2];
     } else if let Step::Sink(sink) = &node.step
         && !sink.info.primary_key.is_empty()
-        && sink.write.delivery() != Delivery::AfterCheckpoint
+        && !sink.write.delivery().is_held()
     {
         repeat_changes(&mut node);
     }

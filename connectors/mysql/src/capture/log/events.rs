@@ -215,7 +215,8 @@ impl<'a> Log<'a> {
 
     pub(super) fn commit(&mut self) -> Result<()> {
         let Some(open) = self.open.take() else { return Ok(()) };
-        if !self.outbox.progress.sent.is_empty() {
+        let was_sent_in_part = !self.outbox.progress.sent.is_empty();
+        if was_sent_in_part {
             let id = open.id();
             self.outbox.progress.sent.retain(|sent| sent.transaction != id);
         }
@@ -227,7 +228,8 @@ impl<'a> Log<'a> {
             (gtids, _) => *gtids = None,
         }
         (self.transactions, self.has_news) = (self.transactions + 1, true);
-        Ok(())
+        // A barrier may wait for this commit.
+        if was_sent_in_part || self.outbox.batches.is_half_full() { self.send() } else { Ok(()) }
     }
 
     /// `None` if the event is malformed.

@@ -4,6 +4,7 @@
 
 mod bag;
 mod bitmap;
+mod exact;
 mod hash;
 mod lists;
 mod numbers;

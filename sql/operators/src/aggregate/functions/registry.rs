@@ -118,7 +118,8 @@ impl<'de> Deserialize<'de> for Function {
             Stored::BitmapCardinality(bits) => format!("BitmapCardinality.{bits}"),
             Stored::Id(id) => id,
         };
-        let found = Self::built_in().find(|function| function.definition().id == id);
+        let mut all = Self::built_in().chain(super::exact::FUNCTIONS.iter().map(Self::Other));
+        let found = all.find(|function| function.definition().id == id);
         found.ok_or_else(|| D::Error::custom(format!("unknown aggregate `{id}`")))
     }
 }

@@ -112,7 +112,7 @@ impl StoredPlan {
 }
 
 impl Plan {
-    pub(super) fn sinks(&self) -> impl Iterator<Item = &Sink> {
+    pub(in crate::physical) fn sinks(&self) -> impl Iterator<Item = &Sink> {
         self.nodes
             .iter()
             .filter_map(|(node, _)| if let Step::Sink(sink) = &node.step { Some(sink) } else { None })

@@ -71,6 +71,13 @@ impl ExactSum {
         }
     }
 
+    pub fn merge(&mut self, other: &ExactSum) {
+        for (expansion, parts) in self.expansions.iter_mut().zip(&other.expansions) {
+            parts.iter().for_each(|part| grow(expansion, *part));
+        }
+        self.others.iter_mut().zip(other.others).for_each(|(count, more)| *count += more);
+    }
+
     pub fn clear(&mut self) {
         self.expansions.iter_mut().for_each(Vec::clear);
         self.others = [0; 3];

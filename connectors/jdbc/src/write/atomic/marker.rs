@@ -1,0 +1,107 @@
+//! Flott's own table beside the first one of a group. A row has a sink's last checkpoint, and the attempt that may write.
+//!
+//! Each transaction updates that row first. So an attempt that was given up for dead commits nothing after its
+//! successor has begun.
+
+use std::hash::{BuildHasher, RandomState};
+
+use flott_dataflow::context::OperatorContext;
+use flott_schema::ids::OperatorId;
+use flott_schema::{Error, ErrorKind, Result};
+
+use crate::driver::Connection;
+use crate::table::quoted;
+
+pub const NAME: &str = "flott_checkpoints";
+const COLUMNS: &str = "sink CHAR(32) NOT NULL PRIMARY KEY, job CHAR(32) NOT NULL, attempt CHAR(32) NOT NULL, \
+    checkpoint_id BIGINT NOT NULL, commits BIGINT NOT NULL, committed_ms BIGINT NOT NULL";
+/// Of the row of a sink that writes nothing, such as that of an ended job.
+const LIFETIME_MS: i64 = 30 * 86_400_000;
+
+/// One run of a group's task.
+#[derive(Clone, Copy)]
+pub struct Attempt {
+    job: u128,
+    sink: u128,
+    id: u128,
+}
+
+impl Attempt {
+    pub fn of(ctx: &OperatorContext) -> Self {
+        let (job, random) = (ctx.task.job.0, || u128::from(RandomState::new().hash_one(std::process::id())));
+        Attempt {
+            job,
+            sink: OperatorId::of_uid(&format!("{job:x} {}", ctx.uid)).0,
+            id: random() << 64 | random(),
+        }
+    }
+}
+
+pub struct Marker {
+    /// Quoted.
+    name: String,
+    attempt: Attempt,
+}
+
+fn now_ms() -> i64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as i64)
+}
+
+impl Marker {
+    /// Creates the table if need be, and takes the sink's row over. That waits for an open transaction of its former owner.
+    pub fn claim(connection: &mut dyn Connection, schema: &str, attempt: Attempt) -> Result<Self> {
+        let name = quoted(connection, schema, NAME);
+        if connection.table(Some(schema), NAME)?.is_none() {
+            // Another job may create it at the same time.
+            let created = connection.execute(&format!("CREATE TABLE IF NOT EXISTS {name} ({COLUMNS})"));
+            if connection.table(Some(schema), NAME)?.is_none() {
+                created?;
+            }
+        }
+        let (marker, Attempt { sink, id, .. }) = (Marker { name, attempt }, attempt);
+        let name = &marker.name;
+        let claim = format!(
+            "UPDATE {name} SET attempt = '{id:032x}', commits = commits + 1 WHERE sink = '{sink:032x}'"
+        );
+        if connection.execute(&claim)? == 0 {
+            marker.insert(connection, 0)?;
+        }
+        // One by one, since a `DELETE` that searches would lock the rows of other jobs in MySQL.
+        let expired = format!("SELECT sink FROM {name} WHERE committed_ms < {}", now_ms() - LIFETIME_MS);
+        for row in connection.query(&expired)? {
+            let other = row.first().and_then(|text| u128::from_str_radix(text.as_ref()?, 16).ok());
+            if let Some(other) = other.filter(|other| *other != sink) {
+                connection.execute(&format!("DELETE FROM {name} WHERE sink = '{other:032x}'"))?;
+            }
+        }
+        Ok(marker)
+    }
+
+    fn insert(&self, connection: &mut dyn Connection, checkpoint: u64) -> Result<u64> {
+        let (Attempt { job, sink, id }, name) = (self.attempt, &self.name);
+        connection.execute(&format!(
+            "INSERT INTO {name} VALUES ('{sink:032x}', '{job:032x}', '{id:032x}', {checkpoint}, 0, {})",
+            now_ms()
+        ))
+    }
+
+    /// The first statement of a transaction. It fails if a later attempt has claimed the row.
+    pub fn set(&self, connection: &mut dyn Connection, checkpoint: u64) -> Result<()> {
+        let (Attempt { sink, id, .. }, name) = (self.attempt, &self.name);
+        let updated = connection.execute(&format!(
+            "UPDATE {name} SET checkpoint_id = {checkpoint}, commits = commits + 1, committed_ms = {} \
+             WHERE sink = '{sink:032x}' AND attempt = '{id:032x}'",
+            now_ms()
+        ))?;
+        // The row may only have expired.
+        match if updated == 0 { self.insert(connection, checkpoint) } else { Ok(updated) } {
+            Err(error) if error.kind() == ErrorKind::BadInput => Err(Error::new(
+                ErrorKind::Resources,
+                format!(
+                    "another attempt of this task has taken its row in {name} over, so this one writes nothing"
+                ),
+            )),
+            inserted => inserted.map(drop),
+        }
+    }
+}

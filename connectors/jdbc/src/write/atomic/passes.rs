@@ -1,0 +1,157 @@
+//! Writes the net changes of a cut. Its final state obeys the constraints; the states on the way there must too.
+//!
+//! The usual way is deletes, upserts from parents to children, and then the deletes of parents. If the server refuses
+//! that, the transaction is repeated *carefully*: rows first give up their unique values, references that point forward
+//! are written last, and a request that is still refused is halved down to its bad rows.
+
+use std::collections::BTreeSet;
+
+use arrow_array::new_null_array;
+
+use flott_connector_base::write::reject;
+use flott_connectors::bad_record::BadRecords;
+use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::{ErrorKind, Result};
+
+use super::link::{Link, Work};
+use super::order::{Member, Release};
+use crate::driver::Connection;
+use crate::write::options::TableWrite;
+
+/// What the attempts at one cut have learned.
+#[derive(Default)]
+pub struct Lessons {
+    pub is_careful: bool,
+    /// Rows that were set aside: their table, batch and position.
+    pub refused: BTreeSet<(usize, usize, u32)>,
+}
+
+/// One attempt at a transaction.
+pub struct Passes<'a> {
+    pub connection: &'a mut dyn Connection,
+    pub link: &'a Link,
+    pub work: &'a Work,
+    pub writes: &'a [TableWrite],
+    pub members: &'a [Member],
+    pub bad_rows: &'a mut [BadRecords],
+    pub lessons: &'a mut Lessons,
+}
+
+#[derive(Clone, Copy)]
+enum Rows {
+    Deletes,
+    Upserts,
+}
+
+#[derive(Clone, Copy)]
+enum Statement<'a> {
+    Delete,
+    Update(&'a str),
+    /// With these columns null.
+    Upsert(&'a [usize]),
+}
+
+impl Passes<'_> {
+    /// Returns `false` if the transaction must be rolled back and repeated: a row that was prepared turned out to be bad.
+    pub fn write(&mut self, order: &[usize]) -> Result<bool> {
+        let (members, is_careful, refused) =
+            (self.members, self.lessons.is_careful, self.lessons.refused.len());
+        let order = Vec::from_iter(order.iter().copied().filter(|at| self.work.shares[*at].has_rows));
+        let (parents, leaves): (Vec<usize>, Vec<usize>) =
+            order.iter().partition(|at| members[**at].is_referenced);
+        leaves.iter().try_for_each(|at| self.pass(*at, Rows::Deletes, Statement::Delete, true))?;
+        let careful = Vec::from_iter(order.iter().copied().filter(|_| is_careful));
+        for &at in &careful {
+            match &members[at].release {
+                Release::Nothing => {}
+                Release::Delete => self.pass(at, Rows::Upserts, Statement::Delete, false)?,
+                Release::Update(assignments) => {
+                    self.pass(at, Rows::Upserts, Statement::Update(assignments), false)?;
+                    self.pass(at, Rows::Deletes, Statement::Update(assignments), false)?;
+                }
+            }
+        }
+        for &at in &order {
+            let later = if is_careful { &members[at].forward[..] } else { &[] };
+            self.pass(at, Rows::Upserts, Statement::Upsert(later), later.is_empty())?;
+        }
+        for &at in careful.iter().filter(|at| !members[**at].forward.is_empty()) {
+            self.pass(at, Rows::Upserts, Statement::Upsert(&[]), true)?;
+            let column =
+                |column: &usize| self.connection.quote_name(&members[at].table.fields[*column].column.name);
+            let nulls =
+                Vec::from_iter(members[at].forward.iter().map(|one| format!("{} = NULL", column(one))));
+            self.pass(at, Rows::Deletes, Statement::Update(&nulls.join(", ")), false)?;
+        }
+        parents.iter().rev().try_for_each(|at| self.pass(*at, Rows::Deletes, Statement::Delete, true))?;
+        let has_prepared =
+            |at: &usize| members[*at].release != Release::Nothing || !members[*at].forward.is_empty();
+        Ok(self.lessons.refused.len() == refused || !careful.iter().any(has_prepared))
+    }
+
+    /// Sends a statement for some rows of a table. Unless it `is_final`, rows that it cannot change are left as they are.
+    fn pass(&mut self, at: usize, which: Rows, statement: Statement<'_>, is_final: bool) -> Result<()> {
+        let (share, member, write) = (&self.work.shares[at], &self.members[at], &self.writes[at]);
+        if matches!(which, Rows::Deletes) && !share.has_deletes {
+            return Ok(());
+        }
+        self.link.each(at, share, |number, rows| {
+            let (deletes, upserts) = member.table.in_order(rows)?;
+            let mut positions = if matches!(which, Rows::Deletes) { deletes } else { upserts };
+            positions.retain(|row| !self.lessons.refused.contains(&(at, number, *row)));
+            let mut unsent = Vec::from_iter(positions.chunks(write.buffering.max_rows).rev());
+            while let Some(positions) = unsent.pop() {
+                if !self.lessons.is_careful {
+                    send(self.connection, member, statement, rows, positions)?;
+                    continue;
+                }
+                self.connection.execute("SAVEPOINT flott")?;
+                match send(self.connection, member, statement, rows, positions) {
+                    Err(error) if error.kind() == ErrorKind::BadInput => {
+                        self.connection.execute("ROLLBACK TO SAVEPOINT flott")?;
+                        match positions {
+                            &[row] if is_final => {
+                                let (table, bad_rows) = (&write.table, &mut self.bad_rows[at]);
+                                reject(
+                                    &table.describe(),
+                                    &table.columns,
+                                    &rows.take(vec![row])?,
+                                    &error,
+                                    bad_rows,
+                                )?;
+                                self.lessons.refused.insert((at, number, row));
+                            }
+                            [_] => {}
+                            _ => {
+                                let (first, second) = positions.split_at(positions.len() / 2);
+                                unsent.extend([second, first]);
+                            }
+                        }
+                    }
+                    sent => sent?,
+                }
+                self.connection.execute("RELEASE SAVEPOINT flott")?;
+            }
+            Ok(())
+        })
+    }
+}
+
+fn send(
+    connection: &mut dyn Connection,
+    Member { table, .. }: &Member,
+    statement: Statement<'_>,
+    rows: &ChangeBatch,
+    positions: &[u32],
+) -> Result<()> {
+    match statement {
+        Statement::Delete => table.delete(connection, rows, positions),
+        Statement::Update(assignments) => table.update(connection, assignments, rows, positions),
+        Statement::Upsert([]) => table.upsert(connection, rows, positions),
+        Statement::Upsert(nulls) => {
+            let mut columns = rows.columns().to_vec();
+            nulls.iter().for_each(|at| columns[*at] = new_null_array(columns[*at].data_type(), rows.len()));
+            table.upsert(connection, &ChangeBatch::new(rows.len(), columns)?, positions)
+        }
+    }
+}

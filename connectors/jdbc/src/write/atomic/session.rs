@@ -1,0 +1,139 @@
+//! The thread with a group's connection: it connects, and repeats a transaction until it commits.
+
+use std::sync::Arc;
+
+use flott_connector_base::feed::caught;
+use flott_connectors::bad_record::BadRecords;
+use flott_dataflow::context::{OperatorContext, OperatorMetrics};
+use flott_dataflow::notices;
+use flott_schema::{Error, ErrorKind, Result};
+
+use super::link::{Link, Report, Work};
+use super::marker::{self, Attempt, Marker};
+use super::order::{Member, parents_first};
+use super::passes::{Lessons, Passes};
+use crate::driver::{Connection, ServerColumn};
+use crate::write::keyed::Keyed;
+use crate::write::options::TableWrite;
+
+/// What the thread starts with.
+pub struct Plan {
+    /// At least one. All have the same login.
+    writes: Vec<TableWrite>,
+    attempt: Attempt,
+    metrics: Arc<OperatorMetrics>,
+}
+
+impl Plan {
+    pub fn new(ctx: &OperatorContext, writes: Vec<TableWrite>) -> Self {
+        Plan { writes, attempt: Attempt::of(ctx), metrics: ctx.metrics.clone() }
+    }
+}
+
+struct Session {
+    connection: Box<dyn Connection>,
+    members: Vec<Member>,
+    order: Vec<usize>,
+}
+
+pub fn spawn(plan: Plan, link: Arc<Link>) -> Result<()> {
+    let work = move || {
+        if let Err(error) = caught(|| run(&plan, &link)) {
+            link.report(Report::Failed(error));
+        }
+    };
+    let spawned = std::thread::Builder::new().name("flott-commit".into()).spawn(work);
+    spawned.map(drop).map_err(|error| Error::io("cannot start a thread", error))
+}
+
+fn run(plan: &Plan, link: &Link) -> Result<()> {
+    let retry = plan.writes[0].table.retry;
+    let (first, marker) = retry.run(&link.stop, || {
+        let mut session = Session::open(&plan.writes)?;
+        session.claim(plan).map(|marker| (session, marker))
+    })?;
+    link.report(Report::Connected(first.members.iter().map(|member| member.is_constrained).collect()));
+    let bad_rows =
+        plan.writes.iter().map(|write| BadRecords::new(write.on_bad_row.clone(), plan.metrics.clone()));
+    let (mut bad_rows, mut kept) = (Vec::from_iter(bad_rows), Some(first));
+    loop {
+        let (work, mut lessons) = (link.next_work()?, Lessons::default());
+        kept = Some(retry.run(&link.stop, || {
+            let mut session = kept.take().map_or_else(|| Session::open(&plan.writes), Ok)?;
+            while !session.commit((plan, link, &work), marker.as_ref(), &mut bad_rows, &mut lessons)? {}
+            Ok(session)
+        })?);
+        link.report(Report::Committed);
+    }
+}
+
+impl Session {
+    fn open(writes: &[TableWrite]) -> Result<Self> {
+        let mut connection = writes[0].table.server.connect(true)?;
+        let tables =
+            writes.iter().map(|write| Keyed::find(&mut *connection, write)).collect::<Result<Vec<_>>>()?;
+        let constraints =
+            tables.iter().map(|table| connection.constraints(&table.relation)).collect::<Result<Vec<_>>>()?;
+        let names = Vec::from_iter(
+            tables.iter().map(|table| (table.relation.schema.clone(), table.relation.name.clone())),
+        );
+        let order = parents_first(&names, &constraints);
+        let assignment = |column: &ServerColumn, value: Option<&str>| {
+            let value = value.map(String::from).or_else(|| connection.spare_value(column))?;
+            Some(format!("{} = {value}", connection.quote_name(&column.name)))
+        };
+        let member = |(at, table): (usize, Keyed)| {
+            let is_later =
+                |name: &_| order.iter().skip_while(|other| **other != at).any(|other| names[*other] == *name);
+            Member::new(table, &constraints[at], is_later, assignment)
+        };
+        let members = tables.into_iter().enumerate().map(member).collect();
+        Ok(Session { connection, members, order })
+    }
+
+    /// `None` if the user may not have a marker.
+    fn claim(&mut self, plan: &Plan) -> Result<Option<Marker>> {
+        let schema = &self.members[0].table.relation.schema;
+        match Marker::claim(&mut *self.connection, schema, plan.attempt) {
+            Err(error) if error.kind() != ErrorKind::Io => {
+                notices::say(&format!(
+                    "a task that hangs and wakes after its restart could overwrite newer rows of {}. To prevent that, \
+                     GRANT CREATE on '{schema}', and SELECT, INSERT, UPDATE and DELETE on its table {}: {}",
+                    plan.writes[0].table.describe(),
+                    marker::NAME,
+                    error.message()
+                ));
+                Ok(None)
+            }
+            claimed => claimed.map(Some),
+        }
+    }
+
+    /// Returns `false` if the transaction was rolled back, and is to be repeated with what `lessons` now has.
+    fn commit(
+        &mut self,
+        (plan, link, work): (&Plan, &Link, &Work),
+        marker: Option<&Marker>,
+        bad_rows: &mut [BadRecords],
+        lessons: &mut Lessons,
+    ) -> Result<bool> {
+        let (connection, members) = (&mut *self.connection, &self.members);
+        connection.execute("BEGIN")?;
+        let mut write = || {
+            marker.iter().try_for_each(|marker| marker.set(connection, work.checkpoint))?;
+            let is_done = Passes { connection, link, work, writes: &plan.writes, members, bad_rows, lessons }
+                .write(&self.order)?;
+            bad_rows.iter_mut().try_for_each(BadRecords::flush)?;
+            link.stop.check()?;
+            connection.execute(if is_done { "COMMIT" } else { "ROLLBACK" }).map(|_| is_done)
+        };
+        match write() {
+            Err(error) if error.kind() == ErrorKind::BadInput && !lessons.is_careful => {
+                lessons.is_careful = true;
+                connection.execute("ROLLBACK").map(|_| false)
+            }
+            // After any other error the connection is dropped.
+            result => result,
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Held changes against a model, through spills, failed checkpoints, restores and rescales.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
+use arrow_array::{Int64Array, StringViewArray};
+
+use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind, key_hashes};
+use flott_dataflow::context::{OperatorContext, Settings, TaskContext};
+use flott_dataflow::cut::Cut;
+use flott_dataflow::harness::memory::{MemoryKind, MemorySnapshot, MemoryState};
+use flott_dataflow::snapshot::Snapshots;
+use flott_schema::key_group::key_group_of;
+
+use super::chunk::Format;
+use super::{Cursor, Held, HeldTable};
+use crate::connector::{Changelog, TableInfo};
+use crate::{Column, Type};
+
+/// The last change of each key; `None` is a delete.
+type Changes = BTreeMap<String, Option<i64>>;
+
+fn table() -> HeldTable {
+    let columns = vec![Column::new("k", Type::String), Column::new("v", Type::BigInt)];
+    let info = TableInfo { name: "t".into(), columns, primary_key: vec![0], ..TableInfo::default() };
+    HeldTable::new("t/Sink-1", &info, Changelog::Upsert)
+}
+
+fn batch(rows: &[(String, Option<i64>)]) -> ChangeBatch {
+    let keys = StringViewArray::from_iter_values(rows.iter().map(|row| &row.0));
+    let values = Int64Array::from_iter(rows.iter().map(|row| row.1));
+    let kinds = rows.iter().map(|row| row.1.map_or(RowKind::UpdateBefore, |_| RowKind::UpdateAfter));
+    let batch = ChangeBatch::new(rows.len(), vec![Arc::new(keys), Arc::new(values)]).unwrap();
+    batch.with_kinds(Kinds::Each(kinds.collect())).unwrap()
+}
+
+struct Task {
+    state: Rc<MemoryState>,
+    context: Rc<TaskContext>,
+    held: Held,
+}
+
+impl Task {
+    fn start(table: HeldTable, from: &[MemorySnapshot], kind: MemoryKind, place: [u32; 3]) -> Self {
+        let [subtask, tasks, groups] = place;
+        let state = match from {
+            [] => MemoryState::new(kind, subtask, tasks, groups),
+            _ => MemoryState::restored_from(from, kind, subtask, tasks, groups),
+        };
+        let mut context = TaskContext::new("job", "hold", subtask, tasks, groups, Settings::default());
+        context.snapshots = Snapshots::new(state.clone(), false);
+        let context = Rc::new(context);
+        let held = Held::open(&OperatorContext::new(context.clone(), "hold", "hold"), &[table], &[]).unwrap();
+        Task { state, context, held }
+    }
+
+    fn push_own(&mut self, rows: &ChangeBatch) {
+        let mut hashes = Vec::new();
+        key_hashes(rows, &table().hashed_key(), &mut hashes).unwrap();
+        let is_own = |row: &u32| {
+            self.context
+                .key_groups()
+                .contains(key_group_of(hashes[*row as usize], self.context.max_parallelism))
+        };
+        let own = rows.take((0..rows.len() as u32).filter(is_own).collect()).unwrap();
+        self.held.push(0, own).unwrap();
+    }
+
+    fn snapshot(&mut self, checkpoint: u64, cut: Cut) -> MemorySnapshot {
+        self.state.begin(checkpoint);
+        self.context.snapshots.set_cut(cut);
+        self.held.snapshot(checkpoint).unwrap();
+        self.state.snapshot(checkpoint).unwrap()
+    }
+
+    /// Fails if a key comes twice.
+    fn read(&self, into: &mut Changes) {
+        let mut cursor = Cursor::default();
+        while let Some(rows) = self.held.read(0, &mut cursor).unwrap() {
+            for row in 0..rows.len() {
+                let value = rows.columns()[1].as_primitive::<Int64Type>().value(row);
+                let change = (rows.kinds().get(row) != RowKind::Delete).then_some(value);
+                assert!(into.insert(rows.columns()[0].as_string_view().value(row).into(), change).is_none());
+            }
+        }
+    }
+}
+
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, end: u64) -> u64 {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) % end
+    }
+
+    fn rows(&mut self) -> Vec<(String, Option<i64>)> {
+        let (count, keys) = (if self.below(4) == 0 { 300 } else { 3 }, [5, 1000][self.below(2) as usize]);
+        let mut row = |_| {
+            let key = format!("a rather long key {}", self.below(keys));
+            (key, Some(self.below(1000) as i64).filter(|value| value % 4 > 0))
+        };
+        (0..count).map(&mut row).collect()
+    }
+}
+
+#[test]
+fn a_write_has_the_last_change_of_each_key_up_to_a_complete_cut() {
+    for seed in 0..12 {
+        let (mut random, groups) = (Random(seed), if seed % 3 == 0 { 1 } else { 8 });
+        let kind = MemoryKind::Fetching { budget_bytes: [4 << 10, 1 << 20][seed as usize % 2] };
+        let start = |from: &[MemorySnapshot], count: u32| {
+            Vec::from_iter((0..count).map(|task| Task::start(table(), from, kind, [task, count, groups])))
+        };
+        let mut tasks = start(&[], 1);
+        // What is being written, what lies before the last whole cut, and what after it.
+        let (mut writing, mut sealed, mut open, mut writes) = (None, Changes::new(), Changes::new(), 0);
+        for checkpoint in 1..60 {
+            for _ in 0..random.below(4) {
+                let rows = random.rows();
+                tasks.iter_mut().for_each(|task| task.push_own(&batch(&rows)));
+                open.extend(rows);
+            }
+            let cut = [Cut::Whole, Cut::Whole, Cut::Snapshotting, Cut::Partial][random.below(4) as usize];
+            let parts = Vec::from_iter(tasks.iter_mut().map(|task| task.snapshot(checkpoint, cut)));
+            if cut == Cut::Whole {
+                sealed.append(&mut open);
+            }
+            match (random.below(8), writing.take()) {
+                (0, unfinished) => {
+                    tasks = start(&parts, (1 + random.below(3) as u32).min(groups));
+                    let all = unfinished.into_iter().flatten().chain(std::mem::take(&mut sealed));
+                    open = all.chain(open).collect();
+                }
+                (1, unfinished) => writing = unfinished,
+                (_, Some(wanted)) => {
+                    let mut found = Changes::new();
+                    tasks.iter().for_each(|task| task.read(&mut found));
+                    assert_eq!(found, wanted, "seed {seed}, checkpoint {checkpoint}");
+                    tasks.iter_mut().for_each(|task| task.held.finish().unwrap());
+                    writes += usize::from(!found.is_empty());
+                }
+                (_, None) => {
+                    for Task { held, .. } in &mut tasks {
+                        held.completed(checkpoint);
+                        held.begin().unwrap();
+                    }
+                    writing = Some(std::mem::take(&mut sealed));
+                }
+            }
+        }
+        assert!(writes > 3, "seed {seed} has only {writes} writes");
+        for mut task in tasks {
+            task.held.finish().unwrap();
+            task.held.release_all();
+            task.held.begin().unwrap();
+            task.held.finish().unwrap();
+            assert_eq!(task.snapshot(100, Cut::Whole).row_count("held-chunks.1"), 0, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn only_a_copy_is_written_while_a_snapshot_is_incomplete() {
+    for (is_copy, cut, is_due) in
+        [(true, Cut::Snapshotting, true), (false, Cut::Snapshotting, false), (true, Cut::Partial, false)]
+    {
+        let kind = MemoryKind::Fetching { budget_bytes: 1 << 20 };
+        let mut task = Task::start(HeldTable { is_copy, ..table() }, &[], kind, [0, 1, 1]);
+        task.push_own(&batch(&[("a".into(), Some(1))]));
+        task.snapshot(1, cut);
+        assert!(!task.held.has_due());
+        task.held.completed(1);
+        assert_eq!(task.held.has_due(), is_due);
+    }
+}
+
+#[test]
+fn waiting_changes_request_a_checkpoint_until_one_is_complete() {
+    let mut task = Task::start(table(), &[], MemoryKind::Fetching { budget_bytes: 1 << 20 }, [0, 1, 1]);
+    let requests = |task: &mut Task, now_ms| {
+        task.context.set_now_ms(now_ms);
+        task.held.poll(now_ms);
+        task.context.snapshots.take_request()
+    };
+    assert!(requests(&mut task, 0));
+    task.snapshot(1, Cut::Whole);
+    task.held.completed(1);
+    assert!(!requests(&mut task, 5_000));
+    task.push_own(&batch(&[("a".into(), Some(1))]));
+    assert_eq!([5_000, 5_001, 6_000].map(|now_ms| requests(&mut task, now_ms)), [true, false, true]);
+    task.snapshot(2, Cut::Whole);
+    task.held.completed(2);
+    assert!(!requests(&mut task, 60_000));
+}
+
+#[test]
+fn held_rows_follow_new_columns_but_no_new_key() {
+    let chunk = Format::new(&table()).unwrap().encode(&batch(&[("a".into(), Some(7))])).unwrap();
+    let decode = |table: HeldTable| Format::new(&table).unwrap().decode(&table, &chunk);
+    let [key, value] = <[Column; 2]>::try_from(table().columns).unwrap();
+    let columns = vec![Column::new("new", Type::Int), value, key];
+    let rows = decode(HeldTable { columns, key: vec![2], ..table() }).unwrap();
+    assert_eq!(
+        (rows.columns()[0].null_count(), rows.columns()[1].as_primitive::<Int64Type>().value(0)),
+        (1, 7)
+    );
+    let refusal = decode(HeldTable { key: vec![1], ..table() }).unwrap_err();
+    assert!(refusal.message().contains("its key has changed"), "{refusal}");
+}
+
+/// One change is in the list, and the others are spilled.
+#[test]
+fn the_stored_form_is_frozen() {
+    let mut task = Task::start(table(), &[], MemoryKind::Fetching { budget_bytes: 1 << 20 }, [0, 1, 2]);
+    task.push_own(&batch(&[("a".into(), Some(1)), ("b".into(), None), ("c".repeat(700), Some(3))]));
+    task.snapshot(1, Cut::Partial);
+    task.push_own(&batch(&[("a".into(), Some(2))]));
+    let operator = task.snapshot(2, Cut::Partial).operators.pop_first().unwrap().1;
+    let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
+    let mut lines = String::new();
+    for (name, list) in &operator.lists {
+        lines.extend(list.items.iter().map(|item| format!("{name} {}\n", hex(item))));
+    }
+    for (name, table) in &operator.tables {
+        lines.extend(
+            table.rows.iter().map(|((_, key), value)| format!("{name} {} {}\n", hex(key), hex(value))),
+        );
+    }
+    assert_eq!(lines, include_str!("frozen.txt"));
+}

@@ -1,0 +1,236 @@
+//! Adds the sinks of a plan to a job, each behind what holds its changes until a checkpoint.
+
+use std::sync::Arc;
+
+use arrow_array::ArrayRef;
+
+use flott_dataflow::api::ChangeStream;
+use flott_dataflow::columnar::{ChangeBatch, KeyColumn};
+use flott_dataflow::key::stable_hash;
+use flott_expr::{Expr, Program};
+use flott_schema::Result;
+use flott_syntax::is_secret_option;
+use flott_table::hold::FormerHold;
+use flott_table::stateful::{Runner, Signature};
+use flott_types::connector::Delivery;
+use flott_types::held::{HeldTable, JointInput, JointWrite, Rules, hold};
+use flott_types::{Type, ZoneId};
+
+use super::node::{Node, Step};
+use super::operator::Operator;
+use super::plan::Plan;
+use super::stateless::NotNull;
+use crate::table::Sink;
+
+/// Each checkpoint ends their files, so a job with one of them asks for checkpoints only this often.
+const FILE_CONNECTORS: [&str; 3] = ["filesystem", "hive", "iceberg"];
+const BESIDE_FILES_MS: i64 = 10_000;
+
+/// How the changes of a sink reach it.
+enum Route {
+    AtOnce,
+    Held,
+    Joint(JointWrite),
+}
+
+/// The sinks that commit together, in the order of their first statements.
+#[derive(Default)]
+pub(super) struct Groups(Vec<(JointWrite, String, Vec<JointInput>)>);
+
+impl Plan {
+    /// For a plan that a program builds on every host. Only its executors know whether the job takes checkpoints, and
+    /// the job's graph must not depend on that.
+    #[must_use]
+    pub fn in_program(self) -> Self {
+        Plan { is_in_program: true, ..self }
+    }
+
+    /// Says whether a streaming job takes checkpoints or restores a snapshot.
+    pub fn set_has_snapshots(&mut self, has_snapshots: bool) {
+        self.settings.has_snapshots = has_snapshots;
+    }
+
+    /// A table that cannot be read again from a checkpoint.
+    pub fn table_without_replay(&self) -> Option<&str> {
+        self.nodes.iter().find_map(|(node, _)| match &node.step {
+            Step::Scan(source) if !source.scan.can_replay() => Some(&*source.info.name),
+            _ => None,
+        })
+    }
+
+    pub fn writes_files_endlessly(&self) -> bool {
+        FILE_CONNECTORS.iter().any(|connector| self.writes_endlessly_to(connector))
+    }
+
+    /// Whether a sink shows its rows at checkpoints, and asks for none.
+    pub fn commits_at_checkpoints(&self) -> bool {
+        self.sinks().any(|sink| {
+            let option = |key: &str| sink.info.options.get(key).map(|value| value.to_ascii_lowercase());
+            let stages = ["jdbc", "clickhouse"].contains(&&*option("connector").unwrap_or_default());
+            let guarantee = option("sink.delivery-guarantee").or(option("sink.semantic"));
+            sink.write.delivery() == Delivery::Unstated
+                && guarantee.map_or(stages, |word| word.starts_with("exactly"))
+        })
+    }
+
+    /// Equal for jobs that read and write the same tables.
+    pub fn digest_of_tables(&self) -> u32 {
+        let tables = self.nodes.iter().filter_map(|(node, _)| match &node.step {
+            Step::Scan(source) => Some(&source.info.options),
+            Step::Sink(sink) => Some(&sink.info.options),
+            _ => None,
+        });
+        let options = tables.flatten().filter(|(key, value)| !is_secret_option(key, value));
+        stable_hash(&(Vec::from_iter(self.sink_names()), Vec::from_iter(options))) as u32
+    }
+
+    fn route(&self, node: &Node, sink: &Sink) -> Route {
+        let may_hold = !self.settings.is_batch && (self.is_in_program || self.settings.has_snapshots);
+        // The replay of a finite input without updates writes the same rows.
+        if !may_hold || !sink.write.delivery().is_held() || node.is_bounded && !node.retracts() {
+            return Route::AtOnce;
+        }
+        sink.write
+            .joint()
+            .filter(|_| !self.is_in_program && !node.is_bounded)
+            .map_or(Route::Held, Route::Joint)
+    }
+
+    /// For `EXPLAIN`.
+    pub(super) fn describe_delivery(&self, node: &Node) -> Option<&'static str> {
+        let Step::Sink(sink) = &node.step else { return None };
+        match self.route(node, sink) {
+            Route::Joint(_) => Some("at cuts, in one transaction for its database"),
+            Route::Held => Some("at cuts, key by key"),
+            Route::AtOnce if node.is_bounded || sink.write.delivery() == Delivery::Unstated => None,
+            Route::AtOnce => Some("at once; a failure can leave wrong rows"),
+        }
+    }
+
+    /// For each node, whether each of its rows stands for one row of a table.
+    pub(super) fn copies(&self) -> Vec<bool> {
+        let mut copies = Vec::<bool>::new();
+        for (node, inputs) in &self.nodes {
+            let combines = matches!(&node.step, Step::Stateful { spec, .. } if !matches!(spec, Operator::Convert { .. }));
+            copies.push(!combines && inputs.iter().all(|input| copies[*input]));
+        }
+        copies
+    }
+
+    pub(super) fn add_sink(
+        &self,
+        (at, sink): (usize, &Sink),
+        rows: &ChangeStream,
+        is_copy: bool,
+        groups: &mut Groups,
+    ) -> Result<()> {
+        let (node, uid) = (&self.nodes[at].0, &self.uids[at]);
+        let name = |at: &usize| (*at, sink.info.columns[*at].name.clone());
+        let check = NotNull(sink.not_null.iter().map(name).collect(), sink.info.name.clone());
+        let route = self.route(node, sink);
+        let table = || HeldTable {
+            is_copy,
+            patience_ms: if self.writes_files_endlessly() { BESIDE_FILES_MS } else { 0 },
+            rules: Some(Arc::new(SinkRules(
+                check.clone(),
+                sink.info.primary_key.clone(),
+                self.settings.zone,
+            ))),
+            ..HeldTable::of(uid, &sink.info, &*sink.write)
+        };
+        let was_held = sink.write.delivery() == Delivery::AfterCheckpoint && !node.is_bounded;
+        let rows = match route {
+            Route::AtOnce if check.0.is_empty() => rows.clone(),
+            Route::AtOnce => {
+                let check = check.clone();
+                rows.transform("NotNull", move |_| Ok(check.clone()))
+            }
+            _ if was_held => formerly_held(rows, &sink.info.primary_key, &node.types, uid),
+            _ => rows.clone(),
+        };
+        let rows = match route {
+            Route::AtOnce => rows,
+            Route::Held => hold(&rows, table()),
+            Route::Joint(joint) => {
+                let input = JointInput { member: joint.member.clone(), table: table(), rows };
+                match groups.0.iter_mut().find(|(known, ..)| known.group == joint.group) {
+                    Some((.., inputs)) => inputs.push(input),
+                    None => groups.0.push((
+                        joint,
+                        sink.info.options.get("connector").cloned().unwrap_or_default(),
+                        vec![input],
+                    )),
+                }
+                return Ok(());
+            }
+        };
+        // Sorted rows stay sorted on their way to a single writer.
+        let is_single = sink.info.options.get("sink.parallelism").is_some_and(|tasks| tasks.trim() == "1");
+        let rows = if is_single { rows.keep_order(true) } else { rows };
+        if self.is_bounded() { sink.write.build_bounded(rows, uid) } else { sink.write.build(rows, uid) }
+    }
+
+    /// A group's uid names no host, so that a database can move. They are numbered.
+    pub(super) fn add_groups(&self, groups: Groups) -> Result<()> {
+        let sinks =
+            self.nodes.iter().zip(&self.uids).filter(|((node, _), _)| matches!(node.step, Step::Sink(_)));
+        let uids = Vec::from_iter(sinks.map(|(_, uid)| uid.clone()));
+        let mut numbered = groups.0.into_iter().zip(1..);
+        numbered.try_for_each(|((joint, connector, inputs), number)| {
+            (joint.build)(inputs, &format!("{connector} commits {number}"), uids.clone())
+        })
+    }
+
+    /// Sinks in which a failed attempt can leave a row that the replay never touches.
+    pub(super) fn stale_rows(&self) -> impl Iterator<Item = String> {
+        self.nodes.iter().filter_map(|(node, _)| match &node.step {
+            Step::Sink(sink) if node.retracts() && !node.is_bounded && sink.write.delivery() == Delivery::Immediate => {
+                Some(format!(
+                    "table '{}' is written at once, so a failure can leave wrong rows in it for good; to rule that \
+                     out, remove its 'sink.delivery-guarantee'",
+                    sink.info.name
+                ))
+            }
+            _ => None,
+        })
+    }
+}
+
+/// Takes over the state that 0.1.3 kept for a sink with `exactly-once`.
+fn formerly_held(rows: &ChangeStream, key: &[usize], types: &[Type], uid: &str) -> ChangeStream {
+    let columns = types.iter().map(Type::to_string).collect::<Vec<_>>().join(", ");
+    let (spec, layout) =
+        (Arc::new(FormerHold(types.to_vec())), format!("Hold(key={key:?}) over ({columns})"));
+    let signature = Signature { layout, lineage: String::new(), accepts_change: true };
+    let is_hashed = |at: &&usize| !types[**at].is_nested() && types[**at] != Type::Null;
+    rows.key_by(&Vec::from_iter(key.iter().filter(is_hashed).map(|at| KeyColumn::Nullable(*at))))
+        .transform("FormerHold", move |ctx| Ok(Runner::new(ctx, spec.clone(), signature.clone())))
+        .uid(&format!("{uid}/Hold"))
+}
+
+/// The columns that are `NOT NULL`, those of the key, and the session's zone.
+struct SinkRules(NotNull, Vec<usize>, ZoneId);
+
+impl Rules for SinkRules {
+    fn check(&self, rows: ChangeBatch) -> Result<ChangeBatch> {
+        self.0.check(&rows)?;
+        // Any row that is left with such a key is a delete, of a row that has come and gone.
+        let is_refused = |at: &&usize| self.0.0.iter().any(|(other, _)| other == *at);
+        let nulls = Vec::from_iter(
+            self.1.iter().filter(is_refused).filter_map(|at| rows.columns()[*at].logical_nulls()),
+        );
+        if nulls.iter().all(|nulls| nulls.null_count() == 0) {
+            return Ok(rows);
+        }
+        rows.take(
+            (0..rows.len() as u32)
+                .filter(|row| nulls.iter().all(|nulls| nulls.is_valid(*row as usize)))
+                .collect(),
+        )
+    }
+
+    fn cast(&self, values: &ArrayRef, from: &Type, to: &Type) -> Result<ArrayRef> {
+        let program = Program::new(None, &[Expr::column(0, from.clone()).cast(to)?], self.2)?;
+        Ok(program.run(&ChangeBatch::new(values.len(), vec![values.clone()])?, 0)?.columns()[0].clone())
+    }
+}

@@ -1,0 +1,207 @@
+//! Errors of rows that may only be passing states, such as a sum that is zero between the halves of an update.
+//!
+//! A calc over retractions leaves such a row out, and counts it in one task of the job. Its retraction fails in the same
+//! way, and is counted off. An error that is still counted at a whole cut fails the job, before that checkpoint is
+//! complete.
+
+use std::collections::BTreeMap;
+use std::task::Context;
+
+use serde::{Deserialize, Serialize};
+
+use flott_dataflow::api::{ChangeStream, DataStream};
+use flott_dataflow::batch::Batch;
+use flott_dataflow::codec::{decode_value, encode_value};
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput, RowKind};
+use flott_dataflow::context::OperatorContext;
+use flott_dataflow::cut::Cut;
+use flott_dataflow::element::{Barrier, Signal};
+use flott_dataflow::operator::{Collector, Operator, OutputTag};
+use flott_dataflow::snapshot::ListMode;
+use flott_dataflow::stage::Flow;
+use flott_expr::{Expr, Program};
+use flott_schema::error::Labels;
+use flott_schema::{ErrorCode, Result};
+
+use super::stateless::Calc;
+use crate::exprs::ExprExt;
+
+/// The list in snapshots. Its items are [`Failure`]s.
+const LIST: &str = "errors.1";
+/// Further messages are counted together.
+const MESSAGES_MAX: usize = 1000;
+/// How long an error lasts before it asks for a checkpoint, or without checkpoints fails the job.
+const PATIENCE_MS: i64 = 1000;
+
+/// Whether a value that a row has only for a moment can make an expression fail.
+pub fn may_fail_in_passing(expr: &Expr) -> bool {
+    expr.as_call().is_some_and(|(name, operands)| {
+        let divides = ["/", "MOD"].contains(&name)
+            && operands.get(1).is_some_and(|by| !crate::exprs::columns([by]).is_empty());
+        (divides || name == "$SINGLE") && expr.can_fail() || operands.iter().any(may_fail_in_passing)
+    })
+}
+
+/// So many rows have come with an error, or have gone if it is negative.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Failure {
+    rows: i64,
+    message: String,
+    labels: Labels,
+}
+
+fn tag() -> OutputTag<Failure> {
+    OutputTag::new("errors")
+}
+
+/// The rows that a program computes, and its errors.
+pub fn calc(
+    rows: &ChangeStream,
+    name: &str,
+    uid: &str,
+    program: Program,
+) -> (ChangeStream, DataStream<Failure>) {
+    let make = move |ctx: &OperatorContext| Ok(Lenient(Calc(ctx.clone(), program.clone()), tag()));
+    let rows = rows.transform(name, make).uid(uid);
+    (rows.clone(), rows.side_output(&tag()))
+}
+
+/// Adds the task that judges the errors of calcs. Where all input ends, only those that are left then count.
+pub fn judge(errors: &[DataStream<Failure>], uid: &str, is_bounded: bool) {
+    let Some((first, others)) = errors.split_first() else { return };
+    let make = move |ctx: &OperatorContext| {
+        Ok(Judge { ctx: ctx.clone(), is_bounded, counts: BTreeMap::new(), others: None, due_ms: i64::MAX })
+    };
+    let judged =
+        first.union(&Vec::from_iter(others)).global().transform("Errors", make).uid(uid).single_task();
+    judged.env().with_node(judged.upstreams()[0].node, |node| node.is_inserted = true);
+}
+
+struct Lenient(Calc, OutputTag<Failure>);
+
+impl ColumnarOperator for Lenient {
+    fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
+        self.0.open(ctx)
+    }
+
+    fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let (Calc(ctx, program), mut unsent) = (&self.0, vec![batch]);
+        while let Some(rows) = unsent.pop() {
+            match (program.run(&rows, ctx.task.now_ms()), rows.len() / 2) {
+                (Err(error), 0) if error.code() == ErrorCode::InvalidValue => {
+                    let is_added = matches!(rows.kinds().get(0), RowKind::Insert | RowKind::UpdateAfter);
+                    let (message, labels) = (format!("operator '{}': {error}", ctx.name), error.labels());
+                    out.side(&self.1, Failure { rows: if is_added { 1 } else { -1 }, message, labels });
+                }
+                (Err(error), half) if error.code() == ErrorCode::InvalidValue => {
+                    unsent.extend([rows.slice(half, rows.len() - half), rows.slice(0, half)]);
+                }
+                (computed, _) => out.push(computed?)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn signal(&mut self, signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        self.0.signal(signal, out)
+    }
+
+    fn close(&mut self) -> Result<()> {
+        self.0.close()
+    }
+}
+
+struct Judge {
+    ctx: OperatorContext,
+    is_bounded: bool,
+    /// By message. None has zero rows.
+    counts: BTreeMap<String, Failure>,
+    /// Stands for the messages that found no room.
+    others: Option<Failure>,
+    due_ms: i64,
+}
+
+impl Judge {
+    fn count(&mut self, failure: Failure) {
+        // While others are counted, a new message may belong to one of them.
+        let has_room = self.others.is_none() && self.counts.len() < MESSAGES_MAX;
+        match (self.counts.get_mut(&failure.message), &mut self.others) {
+            (Some(known), _) if known.rows + failure.rows == 0 => _ = self.counts.remove(&failure.message),
+            (Some(known), _) => known.rows += failure.rows,
+            (None, _) if has_room => _ = self.counts.insert(failure.message.clone(), failure),
+            (None, Some(others)) => others.rows += failure.rows,
+            (None, others) => *others = Some(failure),
+        }
+        self.others.take_if(|others| others.rows == 0);
+        let is_timed = !self.is_bounded && self.all().next().is_some();
+        self.due_ms = if is_timed { self.due_ms.min(self.ctx.task.now_ms() + PATIENCE_MS) } else { i64::MAX };
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Failure> {
+        self.counts.values().chain(&self.others)
+    }
+
+    fn verdict(&self) -> Result<()> {
+        let error =
+            |one: &Failure| ErrorCode::InvalidValue.error(&one.message).with_labels(one.labels.clone());
+        self.all().next().map(error).map_or(Ok(()), Err)
+    }
+}
+
+impl Operator for Judge {
+    type In = Failure;
+    type Out = ();
+
+    fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
+        let items = ctx.state.as_ref().map_or(Ok(Vec::new()), |state| state.list(LIST))?;
+        // The last item stands for the others.
+        let mut failures =
+            items.iter().map(|item| decode_value::<Option<Failure>>(item)).collect::<Result<Vec<_>>>()?;
+        let others = failures.pop().flatten();
+        failures.into_iter().flatten().for_each(|failure| self.count(failure));
+        self.others = others;
+        Ok(())
+    }
+
+    fn process(&mut self, batch: Batch<Failure>, _out: &mut Collector<()>) -> Result<()> {
+        batch.records.into_iter().for_each(|failure| self.count(failure));
+        Ok(())
+    }
+
+    fn before_snapshot(&mut self, _out: &mut Collector<()>) -> Result<()> {
+        if self.ctx.task.snapshots.cut() == Cut::Whole && !self.is_bounded { self.verdict() } else { Ok(()) }
+    }
+
+    fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
+        let Some(state) = self.ctx.state.as_ref().filter(|_| self.all().next().is_some()) else {
+            return Ok(());
+        };
+        let mut items = Vec::new();
+        for failure in self.counts.values().map(Some).chain([self.others.as_ref()]) {
+            encode_value(&failure, items.push_mut(Vec::new()))?;
+        }
+        state.set_list(LIST, ListMode::Split, "", items)
+    }
+
+    fn signal(&mut self, signal: Signal, out: &mut Collector<()>) -> Result<Flow> {
+        if signal == Signal::EndOfInput {
+            self.verdict()?;
+        }
+        out.signal(signal)
+    }
+
+    fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, _out: &mut Collector<()>) -> Result<Flow> {
+        if self.due_ms <= now_ms {
+            if !self.ctx.task.snapshots.last_commit_waits() {
+                self.verdict()?;
+            }
+            self.ctx.task.snapshots.request();
+            self.due_ms = now_ms + PATIENCE_MS;
+        }
+        Ok(Flow::Done)
+    }
+
+    fn next_deadline_ms(&self) -> i64 {
+        self.due_ms
+    }
+}
