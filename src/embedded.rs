@@ -230,7 +230,9 @@ async fn run_job(
     let _ = service.await;
     let _ = worker.await;
     let _ = forward.await;
+    let cleanups = flott_dataflow::cleanups::take(job);
     if !is_kept {
+        cleanups.into_iter().for_each(|cleanup| cleanup());
         let _ = std::fs::remove_dir_all(checkpoints);
     }
     result

@@ -19,8 +19,12 @@ use crate::environment::{process_configuration, wants_json_summary};
 use crate::restore::{note_plan, restore_from};
 use crate::result::JobResult;
 use crate::role::{ProcessRole, next_execution};
-use crate::submit::{ResultReader, note_run, parallelism_of, submit};
+use crate::submit::{ResultReader, note_run, parallelism_of, submit, takes_checkpoints};
 use crate::{log, unnamed};
+use crate::{restarts, state_folder};
+
+const WITHOUT_CHECKPOINTS: &str = "warning: this endless job takes no checkpoints, so a failure loses its state and can \
+    leave wrong rows in its sinks; set execution.checkpointing.interval, or use `flott run --state DIR`";
 
 /// Runs the job defined on an environment.
 pub trait Execute {
@@ -62,9 +66,13 @@ pub struct PreparedJob {
 impl PreparedJob {
     /// Compiles the job defined on `env`.
     pub fn new(env: &StreamEnv, name: &str) -> Result<Self> {
-        let configuration = process_configuration()?.overlaid_with(env.options().configuration);
+        let mut configuration = process_configuration()?.overlaid_with(env.options().configuration);
+        if state_folder::enforce(&mut configuration)? {
+            restarts::advise_same_command();
+        }
         flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let name = configuration.get(&options::PIPELINE_NAME)?.unwrap_or_else(|| name.to_string());
+        state_folder::claim(&configuration, &name)?;
         Ok(PreparedJob {
             program: compile(env, &name, &configuration)?,
             configuration,
@@ -104,7 +112,12 @@ impl PreparedJob {
         // The user of SQL cannot give uids, and its planner gives one to each operator with state.
         let warn = |program: &Program| match launch.is_self_contained {
             true => Ok(()),
-            false => unnamed::warn(program, &configuration),
+            false => {
+                if program.is_endless() && !launch.is_quiet && !takes_checkpoints(&configuration)? {
+                    eprintln!("{WITHOUT_CHECKPOINTS}");
+                }
+                unnamed::warn(program, &configuration)
+            }
         };
         let result = match ProcessRole::of_this_process()? {
             ProcessRole::Embedded => {

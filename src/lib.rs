@@ -43,6 +43,7 @@ mod restore;
 mod result;
 mod role;
 mod secrets;
+mod state_folder;
 mod submit;
 mod unnamed;
 
@@ -148,7 +149,10 @@ pub mod internal {
     pub use crate::restarts::advise_flag_only;
     pub use crate::role::ProcessRole;
     pub use crate::secrets::hide as hide_secrets;
-    pub use crate::submit::{ResultReader, takes_checkpoints};
+    pub use crate::state_folder::{
+        DEFAULT_INTERVAL, StateFolder, enforce as enforce_state_folder, refusal_on_cluster,
+    };
+    pub use crate::submit::{Checkpoints, ResultReader, checkpoints_of, takes_checkpoints};
 
     /// The secrets of clusters that this user started.
     pub mod known {

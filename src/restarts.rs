@@ -77,8 +77,18 @@ pub fn advise_flag_only() {
     ADVISES_FLAG_ONLY.store(true, Ordering::Relaxed);
 }
 
+static ADVISES_SAME_COMMAND: AtomicBool = AtomicBool::new(false);
+
+/// For a job with `--state`.
+pub fn advise_same_command() {
+    ADVISES_SAME_COMMAND.store(true, Ordering::Relaxed);
+}
+
 /// Advice on resuming from the snapshot that an ended job of this program left.
 pub fn advice(folder: &str) -> String {
+    if ADVISES_SAME_COMMAND.load(Ordering::Relaxed) {
+        return "to resume, run the same command again".into();
+    }
     if ADVISES_FLAG_ONLY.load(Ordering::Relaxed) {
         return format!("to resume from its newest snapshot, run it again with -s {}", quoted(folder));
     }

@@ -66,6 +66,11 @@ struct Arguments {
     #[arg(short = 's', long = "from-savepoint", value_name = "PATH")]
     savepoint: Option<String>,
 
+    /// Keeps the checkpoints of the INSERT or statement set in this folder, and resumes from the newest one there; -s
+    /// then counts only for the first start. Not for a cluster
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["detached", "check"])]
+    state: Option<PathBuf>,
+
     /// Drops savepoint state that the job does not claim, instead of rejecting the savepoint
     #[arg(long)]
     allow_non_restored_state: bool,
@@ -147,6 +152,7 @@ const EXAMPLES: &str = "Examples:
   flott sql --check tables.sql job.sql
   flott sql -f tables.sql -e 'SELECT * FROM orders' --output json
   flott sql --var DAY=2026-11-22 -D execution.runtime-mode=batch -f report.sql
+  flott sql --state state -f job.sql
   flott sql -m localhost:8081 -d -p 4 -f job.sql
   flott sql -m localhost:8081 -d -s /savepoints/savepoint-3f9a1c-0123456789ab -f job.sql";
 
@@ -354,14 +360,24 @@ impl Arguments {
             let text = text.and_then(|text| substitute(&text, &variables)).at(|| name.clone())?;
             statements.extend(session.parse(&name, &text)?);
         }
-        if self.savepoint.is_some() && !is_interactive {
-            let jobs = statements.iter().filter(|one| matches!(one.action, Action::Writes(_))).count();
-            if jobs != 1 {
-                return Err(Error::configuration(format!(
-                    "-s restores one INSERT or statement set, but the script has {jobs}; to choose one, SET '{}' before it",
-                    options::RECOVERY_PATH.key()
-                )));
+        let jobs = statements.iter().filter(|one| matches!(one.action, Action::Writes(_))).count();
+        if self.savepoint.is_some() && !is_interactive && jobs != 1 {
+            return Err(Error::configuration(format!(
+                "-s restores one INSERT or statement set, but the script has {jobs}; to choose one, SET '{}' before it",
+                options::RECOVERY_PATH.key()
+            )));
+        }
+        if let Some(folder) = &self.state {
+            if is_submitting() {
+                return Err(flott::internal::refusal_on_cluster());
             }
+            if jobs != 1 || is_interactive {
+                return Err(Error::configuration(format!(
+                    "--state is for a script with one INSERT or statement set, but this one has {jobs}"
+                ))
+                .with_remedy("put them in EXECUTE STATEMENT SET BEGIN ... END"));
+            }
+            session.state = Some(flott::internal::StateFolder::open(folder)?);
         }
         if session.run_all(&statements, output)? && is_interactive {
             prompt::run(session, &variables, output)?;

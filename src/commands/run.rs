@@ -17,6 +17,7 @@ use super::yarn;
 use crate::client::Addresses;
 use crate::schema::config::{Configuration, options};
 use crate::schema::variables;
+use crate::state_folder::{self, StateFolder};
 use crate::{Error, Result};
 
 /// Runs a job: a program built with the flott library, in an embedded cluster or in the one that -m names.
@@ -27,7 +28,7 @@ use crate::{Error, Result};
 /// override FLOTT_CONF_* and FLOTT_PROPERTIES, and the program's own settings override both. Ctrl-C cancels
 /// the job; a second one ends the program immediately.
 #[derive(Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, group(clap::ArgGroup::new("restored").args(["savepoint", "state"]).multiple(true)))]
 pub struct Arguments {
     #[command(flatten)]
     target: Target,
@@ -58,8 +59,13 @@ pub struct Arguments {
     #[arg(short = 's', long = "from-savepoint", value_name = "PATH")]
     savepoint: Option<String>,
 
+    /// Keeps checkpoints in this folder, and resumes from the newest one there; -s then counts only for the first
+    /// start. Not for a cluster
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["detached", "plan", "place"])]
+    state: Option<PathBuf>,
+
     /// Drops savepoint state that no operator of the job claims, instead of rejecting the savepoint
-    #[arg(long, requires = "savepoint")]
+    #[arg(long, requires = "restored")]
     allow_non_restored_state: bool,
 
     /// Who owns the snapshot afterwards: no-claim leaves it to you; with claim it becomes one of the job's
@@ -90,6 +96,7 @@ const EXAMPLES: &str = "Examples:
   flott run -p 4 -n nightly -D execution.runtime-mode=BATCH target/release/my_job --date 2026-11-22
   flott run -s /savepoints/savepoint-3f9a1c-0123456789ab target/release/my_job
   flott run -s /savepoints/savepoint-3f9a1c-0123456789ab --plan target/release/my_job
+  flott run --state state target/release/my_job
   flott run -m localhost:8081 -d target/release/my_job /shared/input
   flott run --target yarn-application -p 4 target/release/my_job hdfs://namenode/input
   flott run --json target/release/my_job | tail -n 1 | jq .events_per_second";
@@ -135,6 +142,27 @@ impl Arguments {
         let program = find_program(&self.program)?;
         if self.place == Some(RunTarget::YarnApplication) {
             return self.run_on_yarn(&program, properties);
+        }
+        if self.state.is_some() && addresses.is_some() {
+            return Err(state_folder::refusal_on_cluster());
+        }
+        // Locked until the program has ended.
+        let state = self.state.as_deref().map(StateFolder::open).transpose()?;
+        if let Some(state) = &state {
+            properties.extend(state.settings()?.into_iter().map(|(key, value)| format!("{key}={value}")));
+            // Programs built with an earlier version need these from here.
+            if !configuration.is_set(&options::CHECKPOINTING_INTERVAL) {
+                properties.push(format!(
+                    "{}={}",
+                    options::CHECKPOINTING_INTERVAL.key(),
+                    state_folder::DEFAULT_INTERVAL
+                ));
+            }
+            properties.push(format!(
+                "{}={}",
+                options::RECOVERY_IGNORE_UNCLAIMED.key(),
+                self.allow_non_restored_state
+            ));
         }
         properties
             .extend(addresses.as_ref().and_then(|addresses| known::property(addresses, &configuration)));

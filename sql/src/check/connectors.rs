@@ -311,6 +311,10 @@ impl Scan for Unmeasured {
         self.0.is_exact()
     }
 
+    fn shard_metadata(&self) -> Vec<&'static str> {
+        self.0.shard_metadata()
+    }
+
     fn is_single_task(&self) -> bool {
         self.0.is_single_task()
     }

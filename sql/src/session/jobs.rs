@@ -12,7 +12,7 @@ use flott_types::connector::Changelog;
 
 use super::limit::{self, Limited};
 use super::ready::is_client;
-use super::{ReadyJob, Session};
+use super::{ReadyJob, Session, checkpoints};
 use crate::catalog::Resolver;
 use crate::ddl::NewTables;
 use crate::output::{Heading, ResultSink, SharedOutput};
@@ -21,9 +21,6 @@ use crate::restore::{self, Restore};
 use crate::settings::{RESULT_MODE, Resolved};
 use crate::statement::{Statement, job};
 use crate::{shipment, show};
-
-/// Hive's sink gives this warning itself.
-const FILE_CONNECTORS: [&str; 2] = ["filesystem", "iceberg"];
 
 impl Session {
     fn warn_about(&self, plan: &Plan, has_next: bool) {
@@ -48,7 +45,10 @@ impl Session {
         self.assume_tables(action, resolver, settings)?;
         let statement = Statement { action, text: "", resolver };
         let batch = if let Action::Writes(_) = action { None } else { self.for_files(&statement, settings)? };
-        let plan = statement.bind(&batch.as_ref().unwrap_or(settings).planner)?.plan()?;
+        let mut plan = statement.bind(&batch.as_ref().unwrap_or(settings).planner)?.plan()?;
+        if let Action::Writes(_) = action {
+            self.warn(checkpoints::settle(&mut plan, &mut self.settings.resolve()?)?);
+        }
         self.warn_about(&plan, false);
         show::document(&plan.explain(), output)
     }
@@ -72,7 +72,7 @@ impl Session {
     fn plan(&self, statement: &Statement<'_>, settings: &mut Resolved) -> Result<Plan> {
         let path = settings.engine.get(&options::RECOVERY_PATH)?;
         settings.planner.has_snapshots |= path.is_some();
-        let (plan, warnings) = match path {
+        let (mut plan, mut warnings) = match path {
             Some(path) if restore::is_readable(&path) => {
                 Restore::of(statement, &path, settings)?.accepted(&path, settings)?
             }
@@ -91,6 +91,9 @@ impl Session {
             // If there is a path, the engine says what is wrong with it.
             _ => (statement.plan(&settings.planner)?, Vec::new()),
         };
+        if let Action::Writes(_) = statement.action {
+            warnings.extend(checkpoints::settle(&mut plan, settings)?);
+        }
         if let Some(hosts) = self.catalogs.functions.used_hosts() {
             settings.for_planning.push((flott_hosts::Settings::JARS.into(), hosts.jars().join(";")));
         }
@@ -113,13 +116,13 @@ impl Session {
         if let Some(path) = &self.settings.savepoint {
             settings.engine.set(options::RECOVERY_PATH.key(), path)?;
         }
+        if let Some(state) = &self.state {
+            state.settings()?.iter().try_for_each(|(key, value)| settings.engine.set(key, value))?;
+            settings.planner.has_snapshots = flott::internal::enforce_state_folder(&mut settings.engine)?;
+        }
         let statement = Statement { action: &command.action, text: &command.text, resolver };
         let plan = self.plan(&statement, &mut settings)?;
         self.warn_about(&plan, has_next);
-        let writes_files = FILE_CONNECTORS.iter().any(|connector| plan.writes_endlessly_to(connector));
-        if writes_files && !flott::internal::takes_checkpoints(&settings.engine)? {
-            self.warn(["files appear only at checkpoints, and this endless job takes none: SET 'execution.checkpointing.interval'".into()]);
-        }
         let job = job(&plan, &statement.name(&self.catalogs.current), &settings, RemoteSink)?;
         new_tables.keep()?;
         Ok(self.ready(job, &plan, resolver))

@@ -1,5 +1,6 @@
 //! Runs statements against catalogs and settings.
 
+mod checkpoints;
 mod cluster;
 mod dispatch;
 mod jobs;

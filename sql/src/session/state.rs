@@ -25,6 +25,8 @@ pub struct Session {
     /// The shell shows warnings and progress, and cancels jobs on Ctrl-C.
     pub(crate) is_shell: bool,
     pub(crate) is_detached: bool,
+    /// From `--state`.
+    pub(crate) state: Option<flott::internal::StateFolder>,
     /// Set for `--check` and the gateway, which collect warnings.
     pub(crate) heard: Option<Mutex<Vec<Error>>>,
 }
@@ -61,6 +63,7 @@ impl Session {
             settings: Settings::default(),
             is_shell: false,
             is_detached: false,
+            state: None,
             heard: None,
         }
     }

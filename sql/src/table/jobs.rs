@@ -68,7 +68,7 @@ impl TableEnvironment {
         let used = used.filter(|hosts| !known.iter().any(|other| Arc::ptr_eq(other, hosts)));
         known.extend(used);
         let plan = plan.reading(Box::new(move |table, request| Some(streams.get(&table.name)?(request))));
-        plan.build(self.env())
+        plan.in_program().build(self.env())
     }
 
     fn stream_job(&self) -> Job {
@@ -87,7 +87,7 @@ impl TableEnvironment {
         if settings.planner.is_batch {
             env.set(options::CHECKPOINTING_ENABLED.key(), "false");
         }
-        let rows = plan.build(&env)?;
+        let rows = plan.in_program().build(&env)?;
         Ok((Job { env, hosts: session.catalogs.functions.used_hosts().into_iter().collect() }, rows))
     }
 

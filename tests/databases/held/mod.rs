@@ -1,12 +1,42 @@
-//! Upserts that wait for their checkpoint.
+//! Changes that wait for their checkpoint. `queries` judges them under random faults.
+
+mod constraints;
+mod cuts;
+mod defaults;
+mod results;
 
 use crate::servers::database::{self, Database};
 use crate::servers::sql::Script;
 
 const EXACTLY_ONCE: &str = ", 'sink.delivery-guarantee' = 'exactly-once'";
+const AT_ONCE: &str = ", 'sink.delivery-guarantee' = 'at-least-once'";
 const JOINED: &str = "SELECT a.id, a.v FROM items a JOIN shops b ON a.shop = b.id";
 const BEST: &str = "SELECT id, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY shop ORDER BY v DESC, id) AS place FROM items) t
     WHERE place <= 2";
+
+/// Creates the tables `t` and `u`, each with `id`, `g` and `v`, and `result` with `k` and `a`.
+fn create_tables(db: &Database) {
+    db.run(
+        "CREATE TABLE t (id BIGINT PRIMARY KEY, g BIGINT, v BIGINT); CREATE TABLE u (id BIGINT PRIMARY KEY, g BIGINT, v BIGINT);
+         ALTER TABLE t REPLICA IDENTITY FULL; ALTER TABLE u REPLICA IDENTITY FULL; CREATE TABLE result (k BIGINT PRIMARY KEY, a BIGINT)",
+    );
+}
+
+/// A job that keeps `result` at the answer of a query over `t` and `u`.
+fn keeping(db: &Database, query: &str) -> String {
+    let columns = "id BIGINT PRIMARY KEY NOT ENFORCED, g BIGINT, v BIGINT";
+    format!(
+        "CREATE TABLE t ({columns}) WITH ({}); CREATE TABLE u ({columns}) WITH ({});
+         CREATE TABLE `result` (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ({}); INSERT INTO `result` {query};",
+        db.cdc("t"),
+        db.cdc("u"),
+        db.jdbc("result")
+    )
+}
+
+fn result(db: &Database) -> Vec<String> {
+    db.rows("SELECT * FROM result ORDER BY k")
+}
 
 fn shop() -> Option<Database> {
     let db = database::postgres()?;
@@ -41,7 +71,7 @@ fn job(db: &Database, settings: &str, guarantee: &str) -> String {
         db.cdc("shops"),
         sink("joined", guarantee),
         sink("best", guarantee),
-        sink("copy", "")
+        sink("copy", AT_ONCE)
     )
 }
 
@@ -52,31 +82,6 @@ fn differences(db: &Database) -> Vec<String> {
         )
     };
     db.rows(&(count("joined", JOINED) + &count("best", BEST)))
-}
-
-#[test]
-fn a_failed_attempt_leaves_nothing_behind_a_join_or_a_rank() {
-    let Some(db) = shop() else { return };
-    let mut script = Script::start(&job(&db, "SET 'parallelism.default' = '2';", EXACTLY_ONCE));
-    script.eventually(|_| differences(&db), ["0", "0"]);
-    assert!(!script.stderr().contains("only for a moment"), "{}", script.stderr());
-    script.wait_for_checkpoint();
-    script.kill();
-
-    // This attempt reads changes, and never has a checkpoint.
-    let checkpoint = script.last_checkpoint();
-    script.restore_from(
-        &job(&db, "SET 'execution.checkpointing.interval' = '1 h';", EXACTLY_ONCE),
-        checkpoint.as_deref(),
-    );
-    db.run("INSERT INTO items VALUES (-1, 1, 99999); UPDATE items SET v = 88888 WHERE id = 2");
-    script.eventually(|_| db.value("SELECT COUNT(*) FROM copy WHERE v >= 88888"), "2");
-    script.kill();
-    assert_eq!(db.value("SELECT COUNT(*) FROM (TABLE joined UNION ALL TABLE best) t WHERE v >= 88888"), "0");
-
-    db.run("DELETE FROM shops WHERE id = 1; DELETE FROM items WHERE id = -1; UPDATE items SET v = 2 WHERE id = 2");
-    script.restore_from(&job(&db, "SET 'parallelism.default' = '3';", EXACTLY_ONCE), checkpoint.as_deref());
-    script.eventually(|_| differences(&db), ["0", "0"]);
 }
 
 #[test]
@@ -100,7 +105,34 @@ fn rows_that_a_checkpoint_holds_are_written_after_its_restore() {
 fn a_job_that_writes_at_once_is_warned() {
     let Some(db) = shop() else { return };
     let mut script = Script::start(&job(&db, "", ""));
-    script.wait_for("table 'joined' can keep a row that its Join had only for a moment");
-    script.wait_for("table 'best' can keep a row that its Rank");
-    assert!(!script.stderr().contains("table 'copy' can keep"));
+    script.wait_for("table 'copy' is written at once, so a failure can leave wrong rows");
+    assert!(!script.stderr().contains("table 'best'"), "{}", script.stderr());
+}
+
+#[test]
+fn an_attempt_whose_successor_has_begun_commits_nothing() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    let mut script = Script::start(&keeping(&db, "SELECT id, v FROM t"));
+    db.run("INSERT INTO t VALUES (1, 1, 1)");
+    script.eventually(|_| result(&db), ["1|1"]);
+    assert_eq!(db.value("SELECT checkpoint_id > 0 FROM flott_checkpoints"), "t");
+    db.run("UPDATE flott_checkpoints SET attempt = 'the next one'; UPDATE t SET v = 2");
+    assert!(script.wait().failed_with(1).contains("another attempt of this task has taken its row"));
+    assert_eq!(result(&db), ["1|1"]);
+}
+
+#[test]
+fn a_user_who_may_create_no_table_is_told_the_grant() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    let user = &db.name;
+    db.run(&format!(
+        "CREATE ROLE {user} LOGIN PASSWORD 'p'; REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT ALL ON result TO {user};
+         INSERT INTO t VALUES (1, 1, 1), (2, 1, 2)"
+    ));
+    let job = keeping(&db, "SELECT g, SUM(v) FROM t GROUP BY g");
+    let mut script = Script::start(&job.replace(&db.jdbc("result"), &db.as_user(user, "p").jdbc("result")));
+    script.eventually(|_| result(&db), ["1|3"]);
+    script.wait_for("GRANT CREATE on 'public'");
 }

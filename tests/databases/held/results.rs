@@ -1,0 +1,74 @@
+//! Results that must not depend on what their input once held.
+
+use super::{create_tables, keeping, result};
+use crate::servers::database;
+use crate::servers::sql::{Script, run_sql};
+
+#[test]
+fn sums_of_doubles_recover_from_retractions() {
+    let Some(db) = database::postgres() else { return };
+    db.run(
+        "CREATE TABLE t (id INT PRIMARY KEY, v FLOAT8); CREATE TABLE result (k INT PRIMARY KEY, n INT, total FLOAT8, mean FLOAT8);
+         ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 1.5)",
+    );
+    let mut script = Script::start(&format!(
+        "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, v DOUBLE) WITH ({});
+         CREATE TABLE sums (k INT PRIMARY KEY NOT ENFORCED, n BIGINT, total DOUBLE, mean DOUBLE) WITH ({});
+         INSERT INTO sums SELECT 0, COUNT(*), SUM(v), AVG(v) FROM t",
+        db.cdc("t"),
+        db.jdbc("result")
+    ));
+    for (value, sums) in [("1e18", "1e+18|5e+17"), ("NaN", "NaN|NaN"), ("-Infinity", "-Infinity|-Infinity")] {
+        db.run(&format!("INSERT INTO t VALUES (2, '{value}')"));
+        script.eventually(|_| result(&db), [format!("0|2|{sums}")]);
+        script.restore();
+        db.run("DELETE FROM t WHERE id = 2");
+        script.eventually(|_| result(&db), ["0|1|1.5|1.5"]);
+    }
+}
+
+#[test]
+fn a_row_that_moves_between_shards_stays() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("INSERT INTO t VALUES (1, 0, 1), (2, 0, 2)");
+    let job = keeping(&db, "SELECT id, v FROM t").replace("'table-name' = 't'", "'table-name' = '[tu]'");
+    let mut script = Script::start(&job);
+    script.eventually(|_| result(&db), ["1|1", "2|2"]);
+    db.run("BEGIN; INSERT INTO u VALUES (1, 0, 10); DELETE FROM t WHERE id = 1; UPDATE t SET v = 20; COMMIT");
+    script.eventually(|_| result(&db), ["1|10", "2|20"]);
+    db.run("DELETE FROM u");
+    script.eventually(|_| result(&db), ["2|20"]);
+}
+
+#[test]
+fn a_count_of_no_rows_is_zero() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("INSERT INTO t VALUES (1, 0, 1)");
+    let mut script = Script::start(&keeping(&db, "SELECT 1, COUNT(*) FROM t WHERE v < 0"));
+    for count in ["1|0", "1|1", "1|0"] {
+        script.eventually(|_| result(&db), [count]);
+        db.run("UPDATE t SET v = -v");
+    }
+}
+
+#[test]
+fn a_journal_is_applied_in_its_order_by_several_tasks() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run(
+        "CREATE TABLE journal (op TEXT, k BIGINT, a BIGINT);
+         INSERT INTO journal SELECT 'INSERT', n, n FROM generate_series(0, 20000) n;
+         INSERT INTO journal SELECT 'DELETE', n, n FROM generate_series(20000, 1, -1) n",
+    );
+    run_sql(&format!(
+        "SET 'parallelism.default' = '3'; CREATE TABLE journal (op STRING, k BIGINT, a BIGINT) WITH ({});
+         CREATE TABLE live (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ({});
+         INSERT INTO live SELECT * FROM FROM_CHANGELOG(input => TABLE journal)",
+        db.jdbc("journal"),
+        db.jdbc("result")
+    ))
+    .succeeded();
+    assert_eq!(result(&db), ["0|0"]);
+}
