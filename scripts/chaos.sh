@@ -13,6 +13,11 @@
 # happens during the snapshot. The copy must end equal, and so must a COUNT and a SUM that the job keeps. The last line begins:
 # faults=N rows=R missing=M extra=E different=D
 #
+# With --queries jobs of 20 random queries each read changing tables, with default settings, through kills and rescales. The database's own
+# answer is the truth, at the end and at each commit that a read of the sinks shows. A query that fails is shrunk. NAME is one of postgres,
+# mysql and kafka; --count is the number of queries for each, and --faults that of each job. Each prints:
+# faults=N queries=Q wrong=W reads=R impossible=I backward=B commits=C
+#
 # With --stores a job copies a changing table into each store, while its executor and the store's server are killed. Then its memory is
 # watched while the server is away for a minute. NAME is one of clickhouse, mongodb, redis, hbase, hive and iceberg. Each test prints:
 # kills=N rows=R missing=M extra=E different=D   or   away_seconds=S before_mib=B peak_mib=P
@@ -23,15 +28,16 @@
 #   --sql         stops and kills processes under a SQL job from Kafka to PostgreSQL
 #   --kill-leader-every SECONDSs [--minutes M]   for 5 minutes by default; adds restarts=R to the last line
 #
-# usage: scripts/chaos.sh [--s3 | --kafka | --postgres | --mysql | --mariadb | --stores [NAME] | --group | --partitions | --sql]
-#                         [--faults N] [--seed S] [--workers W] [--rows R]
+# usage: scripts/chaos.sh [--s3 | --kafka | --postgres | --mysql | --mariadb | --queries [NAME] | --stores [NAME] | --group
+#                         | --partitions | --sql] [--faults N] [--seed S] [--workers W] [--rows R] [--count Q]
 #
-# default: 200 faults, with --kafka 300, with a database 100 and a million rows, with --stores 30; seed 1; 3 workers, with --stores 1
+# default: 200 faults, with --kafka 300, with a database 100 and a million rows, with --queries 3 and 340 queries,
+#          with --stores 30; seed 1; 3 workers, with --stores 1
 # shellcheck source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$FLOTT_ROOT"
 
-faults='' seed=1 workers='' rows=1000000 system='' store='' period=5 minutes=5
+faults='' seed=1 workers='' rows=1000000 system='' store='' period=5 minutes=5 count=340
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) sed -n '2,/^# shellcheck/{/^# shellcheck/d;s/^# \{0,1\}//p}' "$0"; exit 0 ;;
@@ -41,12 +47,12 @@ while [ $# -gt 0 ]; do
       system=leader period=${BASH_REMATCH[1]}
       shift 2
       ;;
-    --stores)
-      system=stores
+    --stores | --queries)
+      system=${1#--}
       shift
       if [[ "${1:-}" =~ ^[a-z]+$ ]]; then store=$1; shift; fi
       ;;
-    --faults | --seed | --workers | --rows | --minutes)
+    --faults | --seed | --workers | --rows | --minutes | --count)
       [[ "${2:-}" =~ ^[0-9]+$ ]] || { echo "flott: $1 expects a number" >&2; exit 2; }
       declare "${1#--}=$2"
       shift 2
@@ -65,6 +71,7 @@ case $system in
   partitions) test=(availability::partitions::) faults=${faults:-200} ;;
   sql) test=(availability::kafka_to_database::) faults=${faults:-200} ;;
   leader) test=(availability::faults::killed_leaders_) faults=${faults:-$((60 * 10#$minutes / period))}; export FLOTT_CHAOS_PERIOD=$period ;;
+  queries) test=("databases::queries::$store" --test-threads 1) faults=${faults:-3}; export FLOTT_CHAOS_QUERIES=$count ;;
   stores) faults=${faults:-30} ;;
   postgres) test=(databases::chaos::a_postgres_) faults=${faults:-100} ;;
   *) test=(databases::chaos::a_mysql_) faults=${faults:-100}; export MYSQL_SERVER=$system ;;
@@ -85,7 +92,7 @@ status=0
 # Under CI a missing server fails the run.
 FLOTT_CHAOS="$faults $seed $workers" FLOTT_CHAOS_BROKERS=3 FLOTT_CHAOS_ROWS=$rows FLOTT_TEST_PROGRAMS_BUILT=1 CI=true RUST_BACKTRACE=0 \
   cargo test --locked --quiet "${packages[@]}" --test system -- "${test[@]}" --nocapture 2>&1 | tee "$log" || status=$?
-grep '^faults=' "$log" | tail -n 1 || true
+if [ "$system" = queries ]; then grep -o 'faults=.*' "$log"; else grep '^faults=' "$log" | tail -n 1; fi || true
 grep -oE '(databases::\S+ )?(kills|away_seconds)=.*' "$log" || true
 rm -f "$log"
 exit "$status"

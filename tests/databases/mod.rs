@@ -16,6 +16,7 @@ mod mongodb;
 mod mysql;
 mod mysql_cdc;
 mod postgres_cdc;
+mod queries;
 mod redis;
 mod search;
 mod typed;

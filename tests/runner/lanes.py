@@ -20,7 +20,7 @@ SERVERS = {
     "mongodb": r"databases::mongodb::",
     "mysql": r"databases::mysql(_cdc)?::",
     "postgres": r"databases::postgres_cdc::",
-    "jdbc": r"databases::(jdbc|catalogs|lookups|held|typed|chaos)::",
+    "jdbc": r"databases::(jdbc|catalogs|lookups|held|typed|chaos|queries)::",
 }
 
 # `quick` leaves out the tests that need a server, a cluster, Java or Python packages, and the slow ones.
