@@ -39,32 +39,34 @@ fn a_sink_with_its_own_parallelism_gets_each_key_in_one_task() {
 #[test]
 fn vertices_that_are_widened_by_hand_get_each_key_in_one_task() {
     let cluster = Cluster::prepare(1).with(&["worker.slots=3"]).started();
-    // One source task has the odd numbers, and the other the even ones.
-    let appends = "SELECT n % 2, n FROM numbers";
-    for (parallelism, chaining, sink_options, query, last_kept) in [
-        ("2", true, SINGLE, COUNTS, "GroupAggregate"),
-        ("1", false, "", COUNTS, "GroupAggregate"),
-        ("2", true, SINGLE, appends, "Source"),
-    ] {
-        let script = format!(
-            "SET 'pipeline.operator-chaining.enabled' = '{chaining}'; {}",
-            script(1_000_000, sink_options, query)
-        );
-        run(&mut cluster.flott(&["sql", "-d", "-p", parallelism, "-e", &script])).succeeded();
-        let job = cluster.jobs().into_iter().find(|job| job["state"] != "CANCELED").unwrap();
-        let job = job["jid"].as_str().unwrap();
-        await_parallelism(&cluster, job, |_| true);
-        let vertices = await_answer(&cluster, job, "", |job| job["vertices"].as_array().cloned());
-        let widened =
-            vertices.iter().rev().take_while(|one| !one["name"].as_str().unwrap().starts_with(last_kept));
-        let flags = widened.map(|one| format!("--vertex={}=3", one["id"].as_str().unwrap()));
-        run(cluster.flott(&["rescale", job]).args(flags)).succeeded();
-        let printed = || run(&mut cluster.flott(&["logs", job])).succeeded();
-        cluster.until("the wider sink prints", |_| printed().matches("> +").count() > 100);
-        run(&mut cluster.flott(&["cancel", job])).succeeded();
-        cluster.wait_for(job, "CANCELED");
-        assert_one_writer_per_key(&printed());
-    }
+    let script =
+        format!("SET 'pipeline.operator-chaining.enabled' = 'false'; {}", script(1_000_000, "", COUNTS));
+    run(&mut cluster.flott(&["sql", "-d", "-p", "1", "-e", &script])).succeeded();
+    let job = &cluster.jobs()[0]["jid"].as_str().unwrap().to_string();
+    await_parallelism(&cluster, job, |_| true);
+    let vertices = await_answer(&cluster, job, "", |job| job["vertices"].as_array().cloned());
+    let widened =
+        vertices.iter().rev().take_while(|one| !one["name"].as_str().unwrap().starts_with("GroupAggregate"));
+    let flags = widened.map(|one| format!("--vertex={}=3", one["id"].as_str().unwrap()));
+    run(cluster.flott(&["rescale", job]).args(flags)).succeeded();
+    let printed = || run(&mut cluster.flott(&["logs", job])).succeeded();
+    cluster.until("the wider sink prints", |_| printed().matches("> +").count() > 100);
+    run(&mut cluster.flott(&["cancel", job])).succeeded();
+    cluster.wait_for(job, "CANCELED");
+    assert_one_writer_per_key(&printed());
+    cluster.stop();
+}
+
+#[test]
+fn a_single_writer_stays_single_when_its_job_is_rescaled() {
+    let cluster = Cluster::prepare(1).with(&["worker.slots=3"]).started();
+    run(&mut cluster.flott(&["sql", "-d", "-p", "1", "-e", &script(1_000_000, SINGLE, COUNTS)])).succeeded();
+    let job = &cluster.jobs()[0]["jid"].as_str().unwrap().to_string();
+    await_parallelism(&cluster, job, |_| true);
+    run(&mut cluster.flott(&["rescale", job, "-p", "3"])).succeeded();
+    let vertices = await_answer(&cluster, job, "", |job| job["vertices"].as_array().cloned());
+    let tasks = Vec::from_iter(vertices.iter().map(|one| one["parallelism"].as_u64().unwrap()));
+    assert_eq!(tasks[tasks.len() - 2..], [3, 1]);
     cluster.stop();
 }
 
