@@ -164,10 +164,13 @@ fn an_endless_job_that_would_commit_no_file_is_warned() {
     let job = "CREATE TABLE files (n INT) WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'csv');
         CREATE TABLE shown (n INT) WITH ('connector' = 'print');
         EXECUTE STATEMENT SET BEGIN INSERT INTO files SELECT n FROM endless; INSERT INTO shown SELECT n FROM endless; END";
-    let started = Started::new(sql(&["-e", ENDLESS, "-e", job]).current_dir(&folder));
-    started.next_line();
-    started.signal(libc::SIGINT);
-    assert!(started.wait().failed_with(1).contains("files appear only at checkpoints"));
+    for is_enabled in [true, false] {
+        let setting = format!("-Dcoordinator.checkpointing.enabled={is_enabled}");
+        let started = Started::new(sql(&[&setting, "-e", ENDLESS, "-e", job]).current_dir(&folder));
+        started.next_line();
+        started.signal(libc::SIGINT);
+        assert_eq!(started.wait().failed_with(1).contains("files appear only at checkpoints"), !is_enabled);
+    }
 }
 
 #[test]

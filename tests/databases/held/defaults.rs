@@ -105,5 +105,7 @@ fn a_state_folder_serves_one_job_and_leaves_others_alone() {
     let foreign = state.path().join("0f8fad5bd9cb469fa16570867728950e/chk-9");
     std::fs::create_dir_all(&foreign).unwrap();
     let stderr = sql("INSERT INTO a VALUES (1); INSERT INTO b VALUES (1)").failed_with(2);
-    assert!(stderr.contains("--state keeps the checkpoints of one job") && foreign.exists(), "{stderr}");
+    assert!(stderr.contains("--state is for a script with one INSERT"), "{stderr}");
+    sql("INSERT INTO a VALUES (2)").succeeded();
+    assert!(foreign.exists());
 }

@@ -81,6 +81,11 @@ pub fn copying(db: &Database) -> String {
 const FLOOD: &str = "INSERT INTO t SELECT n, repeat('x', 1000) FROM generate_series(2, 30000) n";
 const SENDER_WAITS: &str = "SELECT wait_event FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'walsender'";
 
+/// By default the whole flood would wait in the job's state, not in the server.
+fn copying_at_once(db: &Database) -> String {
+    copying(db).replace("'jdbc',", "'jdbc', 'sink.delivery-guarantee' = 'at-least-once',")
+}
+
 #[test]
 fn a_backpressured_reader_keeps_its_connection() {
     let Some(db) = database::postgres() else { return };
@@ -89,7 +94,7 @@ fn a_backpressured_reader_keeps_its_connection() {
         "CREATE TABLE copy (id INT PRIMARY KEY, v TEXT); ALTER DATABASE {} SET wal_sender_timeout = '3s'",
         db.name
     ));
-    let mut script = Script::start(&copying(&db));
+    let mut script = Script::start(&copying_at_once(&db));
     let copied = |_: &Script| db.value("SELECT count(*) FROM copy");
     script.eventually(copied, "1");
     script.eventually(|_| of_slot(&db, "active"), ["t"]);
@@ -138,7 +143,7 @@ fn a_backpressured_reader_does_not_hold_up_a_shutdown() {
     let db = server.database();
     create(&db, 1);
     db.run("CREATE TABLE copy (id INT PRIMARY KEY, v TEXT)");
-    let mut script = Script::start(&copying(&db));
+    let mut script = Script::start(&copying_at_once(&db));
     let copied = |_: &Script| db.value("SELECT count(*) FROM copy");
     script.eventually(copied, "1");
     let mut blocker = db.session();
