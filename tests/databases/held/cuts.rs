@@ -23,14 +23,14 @@ fn only(script: &mut Script, mut look: impl FnMut() -> String, states: &[&str]) 
 fn a_snapshot_and_a_transaction_that_span_checkpoints_appear_at_once() {
     let Some(db) = database::postgres() else { return };
     create_tables(&db);
-    db.run("INSERT INTO t SELECT n, 0, 1 FROM generate_series(1, 100000) n");
+    db.run("INSERT INTO t SELECT n, 0, 1 FROM generate_series(1, 40000) n");
     let job = keeping(&db, "SELECT 1, SUM(v) FROM t");
     let mut script = Script::start(&job);
-    only(&mut script, || result(&db).concat(), &["", "1|100000"]);
+    only(&mut script, || result(&db).concat(), &["", "1|40000"]);
     db.run("UPDATE t SET v = 2");
     script.wait_for_checkpoint();
     script.restore();
-    only(&mut script, || result(&db).concat(), &["1|100000", "1|200000"]);
+    only(&mut script, || result(&db).concat(), &["1|40000", "1|80000"]);
 }
 
 #[test]

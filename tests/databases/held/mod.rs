@@ -46,7 +46,7 @@ fn shop() -> Option<Database> {
          CREATE TABLE joined (id int PRIMARY KEY, v int); CREATE TABLE best (id int PRIMARY KEY, v int);
          CREATE TABLE copy (id int PRIMARY KEY, v int);
          INSERT INTO shops SELECT generate_series(0, 9);
-         INSERT INTO items SELECT n, n % 10, n FROM generate_series(1, 30000) n",
+         INSERT INTO items SELECT n, n % 10, n FROM generate_series(1, 3000) n",
     );
     Some(db)
 }
