@@ -3,12 +3,20 @@
 use super::*;
 
 #[test]
+fn a_task_that_waits_gets_a_checkpoint_before_the_interval_is_over() {
+    let mut leader = Leader::of(CheckpointSettings { interval_ms: Some(1_000_000), ..settings() });
+    leader.pass(10);
+    assert_eq!(leader.pending(), [0; 0]);
+    let map = leader.attempt("map");
+    leader.ledger.wanted(leader.state.job(JOB).unwrap(), map);
+    leader.pass(10);
+    assert_eq!(leader.pending(), [1]);
+}
+
+#[test]
 fn a_task_that_waits_for_its_commit_gets_a_checkpoint_at_once_when_all_sources_have_ended() {
     let mut leader = Leader::of(CheckpointSettings { interval_ms: Some(1_000_000), ..settings() });
     let (source, map) = (leader.attempt("source"), leader.attempt("map"));
-    leader.ledger.wanted(leader.state.job(JOB).unwrap(), map);
-    leader.pass(10);
-    assert_eq!(leader.pending(), [0; 0]);
     leader.happen(Event::LastSnapshot {
         job: JOB,
         attempt: source,
@@ -16,6 +24,9 @@ fn a_task_that_waits_for_its_commit_gets_a_checkpoint_at_once_when_all_sources_h
         at_ms: 0,
     });
     leader.report("source", TaskState::Finished);
+    leader.pass(10);
+    assert_eq!(leader.pending(), [0; 0]);
+    leader.ledger.wanted(leader.state.job(JOB).unwrap(), map);
     leader.pass(0);
     assert_eq!(leader.pending(), [1]);
     let now = leader.now();
