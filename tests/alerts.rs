@@ -123,7 +123,7 @@ fn the_outages_of_a_real_cluster_raise_their_alerts() {
     signal(executor, libc::SIGCONT);
     cluster.until("it stays silent", |_| health()["tasks-heard"] == 1);
 
-    submit("broken", "", "CAST(CAST(n AS STRING) || 'x' AS INT)");
+    submit("broken", "SET 'restart-strategy.type' = 'none';", "CAST(CAST(n AS STRING) || 'x' AS INT)");
     fire_when("flott_job_failed", "1", &["FlottJobFailed"]);
 
     kill(cluster.process("worker-1"));

@@ -102,6 +102,18 @@ impl User {
     }
 }
 
+impl Drop for User {
+    /// The application of a failed test would take the room of the later ones.
+    fn drop(&mut self) {
+        let folder = |process| std::fs::read_link(format!("/proc/{process}/cwd")).ok();
+        for folder in self.processes("coordinator").into_iter().filter_map(folder) {
+            let name =
+                folder.iter().filter_map(|name| name.to_str()).find(|name| name.starts_with("application_"));
+            let _ = name.map(|application| self.hadoop.manager.kill(application));
+        }
+    }
+}
+
 fn kill(process: i32) {
     // SAFETY: touches no memory. The process is one of this test's own cluster.
     unsafe {
@@ -274,7 +286,10 @@ fn a_program_that_gets_no_workers_says_why_and_is_no_success_when_it_is_ended() 
     let mut command = user.flott(&["run", "--target", "yarn-application", "-p", "4", &job, "endless"]);
     let mut client = command.stderr(std::fs::File::create(&said).unwrap()).spawn().unwrap();
     let said = || std::fs::read_to_string(&said).unwrap();
-    user.until("the application does not start", || said().contains("is running; its REST API"));
+    // Each line ends a step. The first test of a Hadoop also uploads both programs.
+    while let Some(before) = Some(said()).filter(|said| !said.contains("is running; its REST API")) {
+        user.until(&format!("the application does not start: {before}"), || said() != before);
+    }
     user.until("no reason is given", || said().contains("YARN has not allocated a container"));
     // SAFETY: touches no memory. The process is this test's child.
     unsafe { libc::kill(client.id().cast_signed(), libc::SIGINT) };
