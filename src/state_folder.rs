@@ -1,6 +1,7 @@
 //! `--state DIR`: a folder in which a job of this host keeps its checkpoints, and from which the same command resumes.
 
 use std::fs::{File, TryLockError};
+use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -14,6 +15,8 @@ const OWN_FOLDER: &str = "flott-state";
 /// Locked by the command, and by the process of its job, which may outlive it.
 const COMMAND_LOCK: &str = "command.lock";
 const JOB_LOCK: &str = "job.lock";
+/// Has a random text, by which the sinks of a job shut out those of the jobs before it.
+const LINEAGE_FILE: &str = "lineage";
 /// Holds the folder in the configuration of the job.
 const KEY: &str = "pipeline.global-job-parameters.state-folder";
 /// For a job that sets none.
@@ -106,8 +109,22 @@ pub fn claim(configuration: &Configuration, job: &str) -> Result<()> {
             "--state keeps the checkpoints of one job, but '{job}' follows '{owner}'"
         ))
         .with_remedy("run each job with a command of its own, or put the INSERTs into a statement set")),
-        none => locked(Path::new(folder), JOB_LOCK).map(|lock| *none = Some((job.into(), lock))),
+        none => {
+            *none = Some((job.into(), locked(Path::new(folder), JOB_LOCK)?));
+            let path = Path::new(folder).join(LINEAGE_FILE);
+            let lineage = lineage(&path).map_err(|error| Error::io(path.display(), error))?;
+            flott_dataflow::lease::LINEAGE.get_or_init(|| lineage);
+            Ok(())
+        }
     }
+}
+
+fn lineage(path: &Path) -> std::io::Result<String> {
+    if path.metadata().map_or(0, |file| file.len()) == 0 {
+        let random = || RandomState::new().hash_one(path);
+        std::fs::write(path, format!("{:016x}{:016x}", random(), random()))?;
+    }
+    std::fs::read_to_string(path)
 }
 
 /// The folders of the jobs that have run there.

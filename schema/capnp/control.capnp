@@ -338,7 +338,8 @@ interface Executor {
 interface ExecutorSession {
   report @0 (reports :List(TaskReport), mixed :List(Report)) -> ();
   # As that of a worker's session.
-  stats @1 (tasks :List(TaskStats)) -> ();
+  stats @1 (tasks :List(TaskStats)) -> (leaseMs :Int64 = -1);
+  # For so long the leader will not take the worker for lost. An older worker does not say.
   refuse @2 (reason :Text) -> ();
   # The program cannot run the job: it builds another graph, or never came to the execution meant.
   snapshots @3 (reports :List(SnapshotReport)) -> ();

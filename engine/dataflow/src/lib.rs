@@ -21,6 +21,8 @@ pub mod exchange;
 pub mod function;
 pub mod harness;
 pub mod key;
+#[doc(hidden)]
+pub mod lease;
 pub mod memory;
 pub mod notices;
 pub mod operator;

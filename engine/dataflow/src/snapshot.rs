@@ -324,7 +324,7 @@ impl Snapshots {
         self.cut.get()
     }
 
-    /// Only the task's driver calls this, before each barrier.
+    /// The task's driver calls this before each barrier. An operator may raise it, for all that come after.
     #[doc(hidden)]
     pub fn set_cut(&self, cut: Cut) {
         self.cut.set(cut);

@@ -122,9 +122,13 @@ impl Speaker {
 
     /// Sends task statistics.
     pub async fn stats(&self, tasks: &[TaskStats]) -> Result<()> {
-        let mut request = self.0.stats_request();
+        let (mut request, lease) = (self.0.stats_request(), flott_dataflow::lease::Request::now());
         fields::write_list("tasks", tasks, |length| request.get().init_tasks(length))?;
-        request.send().promise.await.map(drop).map_err(refused)
+        let answer = request.send().promise.await.map_err(refused)?;
+        if let Ok(lease_ms) = u64::try_from(answer.get().map_err(refused)?.get_lease_ms()) {
+            lease.granted(std::time::Duration::from_millis(lease_ms));
+        }
+        Ok(())
     }
 }
 

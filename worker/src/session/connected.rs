@@ -1,7 +1,7 @@
 //! Serves one connection: sends heartbeats, reports and program reads until it breaks.
 
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flott_schema::answer::FilePart;
 use flott_schema::control::{PrefetchReport, Report, SnapshotReport, ToCoordinator};
@@ -52,6 +52,9 @@ const PROGRAM_PART_BYTES_MAX: u32 = 4 << 20;
 /// Maximum heartbeat interval, whatever the leader requests: heartbeats carry the statistics that users see.
 const NUMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A leader gives up a host that acknowledges no packet after this time, unless it is configured otherwise.
+const LEASE_MAX: Duration = Duration::from_secs(10);
+
 /// Maximum coordinator addresses accepted from a leader.
 const COORDINATORS_MAX: usize = 16;
 
@@ -91,13 +94,19 @@ pub(super) async fn serve(
     access: Access<'_>,
 ) -> Served {
     let Registered {
-        term, session, mut connection, heartbeat_interval, heartbeat_timeout: silence_max, ..
+        worker,
+        term,
+        session,
+        mut connection,
+        heartbeat_interval,
+        heartbeat_timeout: silence_max,
     } = registered;
     let mut heartbeat_timeout = patience(silence_max, shared.coordinators.borrow().len());
     let mut heartbeats = interval(heartbeat_interval.min(NUMBERS_INTERVAL));
     heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut calls: FuturesUnordered<LocalBoxFuture<'static, CompletedCall>> = FuturesUnordered::new();
     let (mut heartbeat_out, mut snapshots_out) = (false, false);
+    let mut heartbeat_sent = Instant::now();
     let orders = shared.orders.clone();
     let mut successor: LocalBoxFuture<'_, String> = Box::pin(std::future::pending());
     loop {
@@ -128,7 +137,7 @@ pub(super) async fn serve(
             () = orders.closed() => return Served::Over(SessionEnd::Deserted),
             reason = connection.line.closed() => return Served::Broken(reason),
             _ = heartbeats.tick(), if !heartbeat_out => {
-                heartbeat_out = true;
+                (heartbeat_out, heartbeat_sent) = (true, Instant::now());
                 let group = Some(shared.coordinators.borrow().clone()).filter(|group| group.len() > 1);
                 successor = Box::pin(successor::find(group.unwrap_or_default(), access, term));
                 let told = tell(session.clone(), shared.side.stats(), shared.side.is_leaving(), heartbeat_timeout);
@@ -138,6 +147,7 @@ pub(super) async fn serve(
                 CompletedCall::Heartbeat(Ok(Heard { drained: true, .. })) => return Served::Over(SessionEnd::Stopped),
                 CompletedCall::Heartbeat(Ok(Heard { coordinators, .. })) => {
                     heartbeat_out = false;
+                    shared.side.confirmed(worker, heartbeat_sent + silence_max.min(LEASE_MAX));
                     successor = Box::pin(std::future::pending());
                     if !coordinators.is_empty() {
                         heartbeat_timeout = patience(silence_max, coordinators.len());

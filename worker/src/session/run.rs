@@ -180,7 +180,11 @@ impl Session {
                 () = orders.closed() => return SessionEnd::Deserted,
                 attempt = self.attempt(&address) => match attempt {
                     Ok((registered, gate)) => {
-                        match self.serve(&address, registered, gate).await {
+                        let worker = registered.worker;
+                        let served = self.serve(&address, registered, gate).await;
+                        // A leader that sees the connection close takes the worker for lost at once.
+                        self.shared.side.confirmed(worker, std::time::Instant::now());
+                        match served {
                             Served::Over(end) => return end,
                             Served::Succeeded(leader) => {
                                 self.search.left(&address);

@@ -1,8 +1,10 @@
 //! Requests to a worker other than orders.
 
+use std::time::Instant;
+
 use flott_schema::answer::{FilePart, ProgramRun, ResultPiece};
 use flott_schema::error::{Error, Result};
-use flott_schema::ids::{AttemptId, JobId};
+use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::ProgramRef;
 use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerStats};
 use futures_util::future::BoxFuture;
@@ -17,6 +19,11 @@ pub trait WorkerSide: Send + Sync + 'static {
     fn last_stats(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
         let _ = tasks;
         self.stats()
+    }
+
+    /// The leader has answered a heartbeat, so no timeout takes this worker for lost before `until`. Replaces the last call.
+    fn confirmed(&self, worker: WorkerId, until: Instant) {
+        let _ = (worker, until);
     }
 
     /// Whether the worker wants its jobs moved elsewhere. The session ends once they have moved.

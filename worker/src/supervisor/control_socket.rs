@@ -12,7 +12,7 @@ use capnp_rpc::rpc_twoparty_capnp::Side;
 use capnp_rpc::twoparty::VatNetwork;
 use capnp_rpc::{RpcSystem, new_client};
 use flott_schema::control::{Order, Report, SnapshotReport, TaskReport, ToWorker};
-use flott_schema::ids::{AttemptId, JobId};
+use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::stats::TaskStats;
 use flott_schema::wire::generated::control_capnp::{executor, executor_session, supervisor};
 use flott_schema::wire::{Wire, fields, read_id};
@@ -156,7 +156,7 @@ impl supervisor::Server for Door {
         self.links.set_client(self.known, params.get_executor()?);
         spawn_local(deliver(executor, params.get_executor()?, waiting, self.links.clone()));
         self.heard.set(Instant::now());
-        let session = Session { executor, links: self.links.clone(), heard: self.heard.clone() };
+        let session = Session { executor, worker, links: self.links.clone(), heard: self.heard.clone() };
         let mut answer = results.get();
         answer.set_session(new_client(session));
         answer.set_worker(worker.0);
@@ -201,6 +201,7 @@ async fn deliver(
 /// Receives an executor's calls after its hello.
 struct Session {
     executor: ExecutorNumber,
+    worker: WorkerId,
     links: Rc<Links>,
     heard: Rc<Cell<Instant>>,
 }
@@ -274,11 +275,12 @@ impl executor_session::Server for Session {
     async fn stats(
         self: Rc<Self>,
         params: executor_session::StatsParams,
-        _results: executor_session::StatsResults,
+        mut results: executor_session::StatsResults,
     ) -> capnp::Result<()> {
         self.heard.set(Instant::now());
         let tasks: Vec<TaskStats> = fields::list("tasks", params.get()?.get_tasks()).map_err(failed)?;
         self.links.statistics.note_tasks(self.executor, tasks);
+        results.get().set_lease_ms(self.links.statistics.lease(self.worker).as_millis() as i64);
         Ok(())
     }
 

@@ -1,9 +1,10 @@
 //! Handles the session's requests to the worker process.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use flott_schema::answer::{FilePart, ProgramRun, ResultPiece};
-use flott_schema::ids::{AttemptId, JobId};
+use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::ProgramRef;
 use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerStats};
 use flott_schema::{Error, ErrorKind, Result};
@@ -46,6 +47,10 @@ impl WorkerSide for Side {
 
     fn last_stats(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
         self.statistics.of(tasks)
+    }
+
+    fn confirmed(&self, worker: WorkerId, until: Instant) {
+        self.statistics.note_lease(worker, until);
     }
 
     fn is_leaving(&self) -> bool {

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use flott_schema::graph::JobGraph;
-use flott_schema::ids::{AttemptId, JobId, TaskId};
+use flott_schema::ids::{AttemptId, JobId, TaskId, WorkerId};
 use flott_schema::samples::TaskSamples;
 use flott_schema::stats::{TaskStats, WorkerStats, WorkerUsage};
 use flott_schema::sync::lock;
@@ -68,6 +68,7 @@ impl Default for Statistics {
             tasks: BTreeMap::new(),
             reported: BTreeSet::new(),
             ended: Vec::new(),
+            lease: None,
         })))
     }
 }
@@ -84,6 +85,8 @@ struct Numbers {
     reported: BTreeSet<ExecutorNumber>,
     /// Task statistics of exited executors, kept until read once.
     ended: Vec<TaskStats>,
+    /// This worker's id, and until when the last heartbeat keeps it registered.
+    lease: Option<(WorkerId, Instant)>,
 }
 
 impl Numbers {
@@ -93,6 +96,16 @@ impl Numbers {
 }
 
 impl Statistics {
+    pub(super) fn note_lease(&self, worker: WorkerId, until: Instant) {
+        lock(&self.0).lease = Some((worker, until));
+    }
+
+    /// What is left of the lease. An executor that was started under an earlier id has been replaced, and gets none.
+    pub(super) fn lease(&self, worker: WorkerId) -> Duration {
+        let own = lock(&self.0).lease.filter(|(holder, _)| *holder == worker);
+        own.map_or(Duration::ZERO, |(_, until)| until.saturating_duration_since(Instant::now()))
+    }
+
     /// Records an executor's statistics for some or all of its tasks.
     pub fn note_tasks(&self, executor: ExecutorNumber, tasks: Vec<TaskStats>) {
         let mut numbers = lock(&self.0);

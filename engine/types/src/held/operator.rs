@@ -9,6 +9,7 @@ use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::cut::Cut;
 use flott_dataflow::element::{Barrier, Signal};
+use flott_dataflow::lease;
 use flott_dataflow::snapshot::{AfterBarrier, CheckpointListener};
 use flott_dataflow::stage::Flow;
 use flott_schema::{Error, Result};
@@ -39,6 +40,8 @@ pub(super) struct Hold {
     /// A signal waits downstream, so nothing may be emitted.
     is_forwarding: bool,
     is_congested: bool,
+    /// While the lease has lapsed: when to look at it again.
+    lease_ms: Option<i64>,
 }
 
 /// A checkpoint that has completed, until the operator looks.
@@ -71,6 +74,7 @@ impl Hold {
             cursor,
             is_forwarding: false,
             is_congested: false,
+            lease_ms: None,
         }
     }
 
@@ -145,12 +149,16 @@ impl ColumnarOperator for Hold {
         if takes_checkpoints {
             held.poll(now_ms);
         }
-        self.release(out)
+        let waits = takes_checkpoints && held.has_due() && !held.is_writing() && lease::has_lapsed();
+        self.lease_ms = waits.then_some(now_ms + lease::LOOK_MS);
+        if waits { Ok(Flow::Done) } else { self.release(out) }
     }
 
     fn next_deadline_ms(&self) -> i64 {
         match &self.held {
-            Some(held) if held.has_due() && !self.is_congested && !self.is_forwarding => i64::MIN,
+            Some(held) if held.has_due() && !self.is_congested && !self.is_forwarding => {
+                self.lease_ms.unwrap_or(i64::MIN)
+            }
             Some(held) if self.ctx.task.snapshots.last_commit_waits() => held.next_deadline_ms(),
             _ => i64::MAX,
         }
