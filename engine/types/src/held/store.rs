@@ -2,7 +2,7 @@
 //!
 //! They are in generations, one for each cut. New ones are in memory, and go into the snapshot's list. When they outgrow
 //! that, all are *spilled* to the backend, as a chunk for each bucket of keys. Spilled changes are therefore older than
-//! all others.
+//! all others. Some stay in memory as well: a backlog is then written in its own order, and is not read back.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -30,6 +30,8 @@ const MERGED_ROWS: usize = 10_000;
 const MERGED_BYTES: usize = 4 << 20;
 /// One read fetches no more chunks.
 const CHUNKS_AT_ONCE: usize = 256;
+/// The copies of spilled changes may take so many times the budget.
+const COPIED_BUDGETS: usize = 3;
 /// While checkpoints fail, further generations are merged.
 const GENERATIONS_MAX: usize = 16;
 
@@ -41,6 +43,8 @@ struct Generation {
     bytes: usize,
     /// Their numbers, ascending.
     spills: Vec<u64>,
+    /// The rows of each spill, unless there are fewer.
+    copies: Vec<Vec<ChangeBatch>>,
     has_deletes: bool,
 }
 
@@ -52,6 +56,7 @@ impl Generation {
     fn append(&mut self, mut later: Generation) {
         self.batches.append(&mut later.batches);
         self.spills.append(&mut later.spills);
+        self.copies.append(&mut later.copies);
         (self.checkpoint, self.bytes) = (later.checkpoint, self.bytes + later.bytes);
         self.has_deletes |= later.has_deletes;
     }
@@ -191,11 +196,14 @@ impl Store {
 
     fn spill(&mut self, chunks: &mut OrderedRows) -> Result<()> {
         let (mut sealed, mut open) = (std::mem::take(&mut self.sealed), std::mem::take(&mut self.open));
+        let copies = sealed.iter().chain([&open]).flat_map(|generation| &generation.copies);
+        let mut copied_bytes: usize = copies.map(|batches| weight(batches)).sum();
         for generation in sealed.iter_mut().chain([&mut open]).filter(|one| !one.batches.is_empty()) {
             let mut parts = vec![Vec::new(); self.bucket_count as usize];
-            for rows in self.net(&std::mem::take(&mut generation.batches))? {
+            let batches = self.net(&std::mem::take(&mut generation.batches))?;
+            for rows in &batches {
                 let mut positions = vec![Vec::new(); parts.len()];
-                self.buckets_of(&rows)?
+                self.buckets_of(rows)?
                     .into_iter()
                     .zip(0..)
                     .for_each(|(bucket, row)| positions[bucket as usize].push(row));
@@ -207,6 +215,12 @@ impl Store {
             for (part, bucket) in parts.iter().zip(0..).filter(|(part, _)| !part.is_empty()) {
                 let (group, key) = self.place(self.next_spill, bucket);
                 chunks.set(group, &key, Some(self.format.encode(&ChangeBatch::concat(part)?)?))?;
+            }
+            copied_bytes += weight(&batches);
+            let is_whole = generation.copies.len() == generation.spills.len();
+            match is_whole && copied_bytes <= COPIED_BUDGETS * self.budget_bytes {
+                true => generation.copies.push(batches),
+                false => generation.copies.clear(),
             }
             generation.spills.push(self.next_spill);
             (generation.bytes, self.next_spill) = (0, self.next_spill + 1);
@@ -271,9 +285,10 @@ impl Store {
         if due.is_empty() {
             return Ok(());
         }
-        let is_resident = due.spills.is_empty();
+        let is_resident = due.copies.len() == due.spills.len();
+        let copies = std::mem::take(&mut due.copies);
         if is_resident {
-            self.due = Some(Due::Resident(self.net(&due.batches)?));
+            self.due = Some(Due::Resident(self.net(&[copies.concat(), due.batches.clone()].concat())?));
         }
         let must_spill = !is_resident && !due.batches.is_empty();
         self.sealed.push_front(due);
