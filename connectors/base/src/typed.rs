@@ -7,7 +7,7 @@
 //!     .changes::<Order>(&env)?;
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, FieldRef};
@@ -16,6 +16,7 @@ use flott_dataflow::api::{ChangeStream, DataStream, StreamEnv};
 use flott_dataflow::batch::{Batch, Record};
 use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
 use flott_dataflow::time::WatermarkStrategy;
+use flott_schema::graph::Partitioning;
 use flott_schema::{Error, Result};
 use flott_types::connector::{Changelog, Scan, ScanRequest, TableConnector, TableInfo, Write};
 use flott_types::held::{HeldTable, hold};
@@ -117,8 +118,10 @@ impl Table {
         if !write.delivery().is_held() || info.primary_key.is_empty() {
             return write.build(rows, &uid);
         }
-        // Nothing tells whether the program aggregates, so a capture's snapshot is written as it arrives.
-        write.build(hold(&rows, HeldTable { is_copy: true, ..HeldTable::of(&uid, &info, write) }), &uid)
+        write.build(
+            hold(&rows, HeldTable { is_copy: is_copy(&rows), ..HeldTable::of(&uid, &info, write) }),
+            &uid,
+        )
     }
 
     fn scan<T: Record>(&self, env: &StreamEnv) -> Result<(Box<dyn Scan>, ChangeStream, Vec<FieldRef>)> {
@@ -155,6 +158,22 @@ impl Table {
     fn error(&self, what: &str) -> Error {
         Error::configuration(format!("table '{}': {what}", self.name))
     }
+}
+
+/// Whether nothing on the way from the sources could aggregate or join: that takes a key, or a second input.
+fn is_copy(rows: &ChangeStream) -> bool {
+    let (mut unvisited, mut visited) = (rows.upstreams().to_vec(), BTreeSet::new());
+    while let Some(input) = unvisited.pop() {
+        if input.logical_input > 0
+            || matches!(input.partitioning, Some(Partitioning::KeyGroup | Partitioning::Global))
+        {
+            return false;
+        }
+        if visited.insert(input.node) {
+            rows.env().with_node(input.node, |node| unvisited.extend_from_slice(&node.inputs));
+        }
+    }
+    true
 }
 
 /// Between different numbers of tasks, batches go round-robin. One task keeps the order of each upstream task.
@@ -226,4 +245,20 @@ fn paired<T>(kinds: &Kinds, rows: Vec<T>) -> Vec<Change<T>> {
         })
     };
     std::iter::from_fn(next).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use flott_connectors::Connectors;
+
+    use super::*;
+
+    #[test]
+    fn only_a_stream_without_keys_is_a_copy() {
+        let env = StreamEnv::default();
+        let changes = |numbers: &DataStream<u64>| numbers.to_changes(|_| ChangeBatch::new(0, Vec::new()));
+        let numbers = env.from_collection(vec![1u64]).map(|n| n + 1);
+        assert!(is_copy(&changes(&numbers)));
+        assert!(!is_copy(&changes(&numbers.key_by(|n| n % 2).sum(|n| n).map(|n| n + 1))));
+    }
 }

@@ -193,3 +193,15 @@ pub struct ServerColumn {
     /// in `>`. Without one, a scan cannot use a key with this column.
     pub key_type: Option<Type>,
 }
+
+impl ServerColumn {
+    /// A spare value for a decimal, whose quoted name is `name`: as far from its limit as it is from zero.
+    #[doc(hidden)]
+    pub fn mirrored_decimal(&self, name: &str) -> String {
+        let mut numbers =
+            self.type_name.split(['(', ',', ')']).skip(1).map(|number| number.trim().parse::<usize>().ok());
+        let (digits, scale) = (numbers.next().flatten().unwrap_or(38), numbers.next().flatten().unwrap_or(0));
+        let max = format!("0{}.{}0", "9".repeat(digits.saturating_sub(scale)), "9".repeat(scale));
+        format!("CASE WHEN {name} < 0 THEN -{max} - {name} ELSE {max} - {name} END")
+    }
+}

@@ -97,3 +97,45 @@ fn a_key_that_ignores_case_follows_its_spelling() {
         script.eventually(rows, ["ANN|1", "bob|2"]);
     }
 }
+
+#[test]
+fn a_parent_that_moves_between_two_inserts_keeps_its_children() {
+    let Some(db) = Product::Postgres.database() else { return };
+    super::create_tables(&db);
+    db.run("CREATE TABLE child (k BIGINT REFERENCES result ON DELETE CASCADE); INSERT INTO t VALUES (1, 0, 1), (2, 1, 1)");
+    let job = super::keeping(
+        &db,
+        "SELECT id, v FROM t WHERE g = 0; INSERT INTO `result` SELECT id, -v FROM t WHERE g = 1; END",
+    );
+    let mut script =
+        Script::start(&job.replacen("INSERT INTO", "EXECUTE STATEMENT SET BEGIN INSERT INTO", 1));
+    script.eventually(|_| super::result(&db), ["1|1", "2|-1"]);
+    db.run("INSERT INTO child VALUES (1), (2); UPDATE t SET g = 1 - g");
+    script.eventually(|_| super::result(&db), ["1|-1", "2|1"]);
+    assert_eq!(db.value("SELECT COUNT(*) FROM child"), "2");
+}
+
+#[test]
+fn parents_swap_unique_dates_and_decimals() {
+    for product in [Product::Postgres, Product::Mysql] {
+        let Some((source, target)) = product.database().zip(product.database()) else { return };
+        let create = "CREATE TABLE rates (id INT PRIMARY KEY, since DATE NOT NULL UNIQUE, rate DECIMAL(5, 2) NOT NULL UNIQUE)";
+        source.run(&format!(
+            "{create}; INSERT INTO rates VALUES (1, '2026-01-01', 1.5), (2, '2024-02-29', -2)"
+        ));
+        log_old_rows(&source, &["rates"]);
+        target.run(&format!(
+            "{create}; CREATE TABLE loans (rate INT, FOREIGN KEY (rate) REFERENCES rates (id))"
+        ));
+        let columns = "id INT PRIMARY KEY NOT ENFORCED, since DATE, rate DECIMAL(5, 2)";
+        let mut script = Script::start(&format!(
+            "CREATE TABLE rates ({columns}) WITH ({}); CREATE TABLE copy ({columns}) WITH ({}); INSERT INTO copy SELECT * FROM rates",
+            source.cdc("rates"),
+            target.jdbc("rates")
+        ));
+        let rows = |_: &Script| target.rows("SELECT * FROM rates ORDER BY id");
+        script.eventually(rows, ["1|2026-01-01|1.50", "2|2024-02-29|-2.00"]);
+        source.run("BEGIN; DELETE FROM rates; INSERT INTO rates VALUES (2, '2026-01-01', 1.5), (1, '2024-02-29', -2); COMMIT");
+        script.eventually(rows, ["1|2024-02-29|-2.00", "2|2026-01-01|1.50"]);
+    }
+}

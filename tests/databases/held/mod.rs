@@ -3,6 +3,7 @@
 mod constraints;
 mod cuts;
 mod defaults;
+mod late;
 mod results;
 
 use crate::servers::database::{self, Database};

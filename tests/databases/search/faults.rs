@@ -134,3 +134,32 @@ fn a_scan_goes_on_after_a_lost_page_unless_it_could_read_a_document_twice() {
     all.insert(1, "1".into());
     assert_eq!(printed(&script(1, ", 'scan.allow-rereads' = 'true'").1), all);
 }
+
+#[test]
+fn a_new_writer_waits_for_the_request_of_a_killed_one() {
+    let Some(index) = search::index() else { return };
+    index.create(&json!({"settings": {"number_of_shards": 1, "number_of_replicas": 1}}));
+    let await_copies = |count: &str| {
+        let settings = json!({"index.write.wait_for_active_shards": count}).to_string();
+        index.request("PUT", &format!("/{}/_settings", index.name), &settings)
+    };
+    let insert = |value: u32| {
+        Script::start(&format!(
+            "CREATE TABLE t (k INT PRIMARY KEY NOT ENFORCED, v INT) WITH ({}, 'sink.write-mode' = 'replace', 'sink.parallelism' = '1');
+             INSERT INTO t VALUES (1, {value})",
+            index.options("opensearch")
+        ))
+    };
+    // One node has no replica, so the server keeps the request.
+    await_copies("2");
+    let mut killed = insert(1);
+    let running =
+        |_: &Script| index.request("GET", "/_tasks?actions=indices:data/write/bulk", "").to_string();
+    killed.eventually(|script| running(script).contains("flott-"), true);
+    killed.kill();
+    let mut successor = insert(2);
+    successor.wait_for("an earlier write is still running");
+    await_copies("1");
+    successor.wait().succeeded();
+    assert_eq!(index.documents(), [("1".to_string(), json!({"k": 1, "v": 2}))]);
+}

@@ -1,9 +1,12 @@
 //! The sink for appends and upserts. A connector sends one request; all else is here.
 //!
 //! `buffer` decides what a request holds and when it is due. `sender` has retries and bad rows, and `writer` the thread.
+//! `fence` keeps earlier attempts out.
 //! A key goes to one task, which has one request in flight. A barrier waits until all earlier rows are written.
 
 mod buffer;
+#[doc(hidden)]
+pub mod fence;
 mod sender;
 #[cfg(test)]
 mod tests;
@@ -39,6 +42,18 @@ pub trait Destination: Send + Sync + 'static {
 
     /// Called on a writer's thread when it starts, and again after an error.
     fn connect(&self) -> Result<Box<dyn WriteClient>>;
+
+    /// See [`UpsertSink::fenced`].
+    #[doc(hidden)]
+    fn is_fenced(&self) -> bool {
+        false
+    }
+
+    /// For a fenced sink: a destination whose clients shut out the earlier attempts of this task.
+    #[doc(hidden)]
+    fn of_task(&self, _ctx: &OperatorContext) -> Option<Arc<dyn Destination>> {
+        None
+    }
 }
 
 /// One connection. Calls block, with a deadline.
@@ -115,6 +130,16 @@ impl UpsertSink {
         UpsertSink { destination, columns, key, buffering, retry, on_bad_row }
     }
 
+    /// If changes are held until their checkpoint, an attempt that was replaced writes no more.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fenced(self, delivery: Delivery) -> Self {
+        match delivery.is_held() {
+            true => UpsertSink { destination: Arc::new(fence::Fenced(self.destination)), ..self },
+            false => self,
+        }
+    }
+
     /// Adds the sink to a job, behind an exchange by its key.
     pub fn attach(self, input: &ChangeStream, name: &str) -> StreamSink {
         match self.key_columns() {
@@ -138,7 +163,11 @@ impl Sink<ChangeBatch> for UpsertSink {
     }
 
     fn writer(&self, ctx: &OperatorContext) -> Result<Writer> {
-        Writer::start(self.clone(), ctx.metrics.clone())
+        let is_fenced = self.destination.is_fenced() && ctx.task.snapshots.last_commit_waits();
+        let own = is_fenced.then(|| self.destination.of_task(ctx)).flatten();
+        let sink =
+            UpsertSink { destination: own.unwrap_or_else(|| self.destination.clone()), ..self.clone() };
+        Writer::start(sink, is_fenced, ctx.metrics.clone())
     }
 
     fn committer(&self, _ctx: &OperatorContext) -> Result<NothingToCommit> {

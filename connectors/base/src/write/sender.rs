@@ -7,6 +7,7 @@ use flott_types::Column;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
+use super::fence::await_lease;
 use super::{Refused, UpsertSink, WriteClient};
 use crate::columns::Cells;
 use crate::json::{Json, JsonSettings};
@@ -14,6 +15,7 @@ use crate::retry::{Backoff, Stop};
 
 pub struct Sender {
     sink: UpsertSink,
+    is_fenced: bool,
     client: Option<Box<dyn WriteClient>>,
     bad_rows: BadRecords,
     stop: Stop,
@@ -21,9 +23,23 @@ pub struct Sender {
 
 impl Sender {
     /// Connects at once, so that a wrong password shows before the first row.
-    pub fn connect(sink: UpsertSink, bad_rows: BadRecords, stop: Stop) -> Result<Self> {
-        let client = Some(sink.retry.run(&stop, || sink.destination.connect())?);
-        Ok(Sender { sink, client, bad_rows, stop })
+    pub fn connect(sink: UpsertSink, is_fenced: bool, bad_rows: BadRecords, stop: Stop) -> Result<Self> {
+        let (retry, mut sender) =
+            (sink.retry, Sender { sink, is_fenced, client: None, bad_rows, stop: stop.clone() });
+        retry.run(&stop, || sender.client().map(drop))?;
+        Ok(sender)
+    }
+
+    /// A client that may write now.
+    fn client(&mut self) -> Result<&mut Box<dyn WriteClient>> {
+        let may_write = || if self.is_fenced { await_lease(&self.stop) } else { self.stop.check() };
+        let client = match self.client.take() {
+            Some(client) => client,
+            // Connecting shuts other attempts out.
+            None => may_write().and_then(|()| self.sink.destination.connect())?,
+        };
+        may_write()?;
+        Ok(self.client.insert(client))
     }
 
     pub fn send(&mut self, parts: &[ChangeBatch]) -> Result<()> {
@@ -33,12 +49,7 @@ impl Sender {
         };
         let (mut unsent, mut backoff) = (vec![self.last_of_each_key(rows)?], Backoff::new(self.sink.retry));
         while let Some(rows) = unsent.pop() {
-            self.stop.check()?;
-            let client = match &mut self.client {
-                Some(client) => Ok(client),
-                None => self.sink.destination.connect().map(|client| self.client.insert(client)),
-            };
-            let refused = match client.map(|client| client.write(&rows)) {
+            let refused = match self.client().map(|client| client.write(&rows)) {
                 Ok(Ok(refused)) => refused,
                 Ok(Err(error)) if error.kind() == ErrorKind::BadInput && rows.len() == 1 => {
                     vec![Refused { row: 0, error }]

@@ -70,9 +70,9 @@ impl Shared {
         None
     }
 
-    fn run(&self, sink: UpsertSink, bad_rows: BadRecords) {
+    fn run(&self, sink: UpsertSink, is_fenced: bool, bad_rows: BadRecords) {
         let result = caught(|| {
-            let mut sender = Sender::connect(sink, bad_rows, self.stop.clone())?;
+            let mut sender = Sender::connect(sink, is_fenced, bad_rows, self.stop.clone())?;
             std::iter::from_fn(|| self.next()).try_for_each(|rows| sender.send(&rows))
         });
         let mut state = self.state();
@@ -83,14 +83,14 @@ impl Shared {
 }
 
 impl Writer {
-    pub(super) fn start(sink: UpsertSink, metrics: Arc<OperatorMetrics>) -> Result<Self> {
+    pub(super) fn start(sink: UpsertSink, is_fenced: bool, metrics: Arc<OperatorMetrics>) -> Result<Self> {
         let buffer = Buffer::new(sink.buffering);
         let state =
             State { buffer, is_flushing: false, is_busy: true, is_closed: false, error: None, waker: None };
         let shared =
             Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new(), stop: Stop::default() });
         let (own, bad_rows) = (shared.clone(), BadRecords::new(sink.on_bad_row.clone(), metrics));
-        spawn("flott-write", move || own.run(sink, bad_rows))?;
+        spawn("flott-write", move || own.run(sink, is_fenced, bad_rows))?;
         Ok(Writer { shared, check_at_ms: i64::MIN })
     }
 

@@ -271,7 +271,13 @@ impl Writer {
             on_bad_row: run.write.on_bad_row.clone(),
             ..UpsertSink::new(Arc::new(Connector(run.clone())), run.write.columns.clone(), Vec::new())
         };
-        Ok(Writer { inner: sink.writer(ctx)?, run, task, resumes_at_ms: None, has_paused: false })
+        Ok(Writer {
+            inner: sink.fenced(flott_types::connector::Write::delivery(&run.write)).writer(ctx)?,
+            run,
+            task,
+            resumes_at_ms: None,
+            has_paused: false,
+        })
     }
 }
 

@@ -13,6 +13,7 @@ use ureq::http::{Method, header};
 use super::{Cluster, Fault};
 
 const ANSWER_BYTES_MAX: u64 = 512 << 20;
+pub const OPAQUE_ID: &str = "X-Opaque-Id";
 
 /// A name as one step of a path. Lists and wildcards keep their meaning.
 pub fn path_segment(name: &str) -> String {
@@ -71,12 +72,14 @@ pub struct Client {
     cluster: Arc<Cluster>,
     agent: Agent,
     host: usize,
+    /// Shows in the server's list of tasks.
+    pub opaque_id: Option<String>,
 }
 
 impl Client {
     pub fn new(cluster: &Arc<Cluster>) -> Self {
         let host = cluster.clients.fetch_add(1, Ordering::Relaxed) % cluster.urls.len();
-        Client { cluster: cluster.clone(), agent: cluster.http.agent(), host }
+        Client { cluster: cluster.clone(), agent: cluster.http.agent(), host, opaque_id: None }
     }
 
     /// Tries each host until one answers. Repeating the request must do no harm.
@@ -108,6 +111,9 @@ impl Client {
             ureq::http::Request::builder().method(&request.method).uri(format!("{url}{}", request.path));
         if let Some(authorization) = &self.cluster.authorization {
             head = head.header(header::AUTHORIZATION, authorization);
+        }
+        if let Some(id) = &self.opaque_id {
+            head = head.header(OPAQUE_ID, id);
         }
         let mut response = match request.method {
             Method::GET => self.agent.run(head.body(())?)?,

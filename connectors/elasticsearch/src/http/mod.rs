@@ -5,6 +5,6 @@ mod client;
 mod cluster;
 mod fault;
 
-pub use client::{Answer, Client, Request, path_segment};
+pub use client::{Answer, Client, OPAQUE_ID, Request, path_segment};
 pub use cluster::Cluster;
 pub use fault::Fault;

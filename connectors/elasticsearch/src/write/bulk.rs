@@ -61,6 +61,9 @@ impl Destination for Bulk {
                 .as_str()
                 .is_some_and(|number| number.starts_with("6.")),
         };
+        if self.operation != Operation::Create {
+            super::fence::await_earlier_writes(&mut client, &self.index, &what)?;
+        }
         let index = if self.is_dynamic { String::new() } else { format!("/{}", path_segment(&self.index)) };
         let path = format!("{index}/_bulk?filter_path=errors,items.*.status,items.*.error");
         let typed =

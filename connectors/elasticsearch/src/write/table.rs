@@ -74,7 +74,7 @@ impl IndexWrite {
         });
         Ok(IndexWrite {
             delivery,
-            sink: Addressed { sink, addressing },
+            sink: Addressed { sink: sink.fenced(delivery), addressing },
             node: Node::new(table, options, "sink")?,
         })
     }

@@ -51,7 +51,7 @@ impl TableWrite {
             .choice("sink.delivery-guarantee", &guarantees)?
             .unwrap_or(Delivery::AfterCheckpointIfPossible);
         Ok(TableWrite {
-            sink,
+            sink: sink.fenced(delivery),
             key,
             declares_key: !table.primary_key.is_empty(),
             node: Node::new(table, options, "sink")?,

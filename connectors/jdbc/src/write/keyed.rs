@@ -45,6 +45,11 @@ impl Keyed {
         Ok(Keyed { relation, fields, key })
     }
 
+    /// Its schema and its name.
+    pub fn name(&self) -> (&str, &str) {
+        (&self.relation.schema, &self.relation.name)
+    }
+
     fn cells(&self, rows: &ChangeBatch) -> Result<Vec<Cells>> {
         self.fields.iter().zip(rows.columns()).map(|(field, values)| Cells::new(&field.ty, values)).collect()
     }
@@ -57,6 +62,28 @@ impl Keyed {
             orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
         });
         Ok(order.into_iter().partition(|row| is_delete(rows.kinds().get(*row as usize))))
+    }
+
+    /// The key of each row as bytes, which do not depend on the order in which its columns are declared.
+    pub fn identities(&self, rows: &ChangeBatch) -> Result<impl Fn(u32) -> Vec<u8> + use<>> {
+        let mut key = self.key.clone();
+        key.sort_by_key(|at| &self.fields[*at].column.name);
+        let columns = picked(&self.cells(rows)?, &key);
+        Ok(move |row: u32| {
+            let (mut bytes, row) = (Vec::new(), row as usize);
+            for column in columns.iter().filter(|column| !column.is_null(row)) {
+                match column.ty {
+                    Type::String | Type::Bytes => {
+                        bytes.extend(column.bytes(row).len().to_le_bytes());
+                        bytes.extend(column.bytes(row));
+                    }
+                    Type::Decimal(..) => bytes.extend(column.decimal(row).to_le_bytes()),
+                    Type::Float | Type::Double => bytes.extend(column.float(row).to_le_bytes()),
+                    _ => bytes.extend(column.word(row).to_le_bytes()),
+                }
+            }
+            bytes
+        })
     }
 
     /// The keys of the rows, and their fields. A unique index takes any number of nulls, so those are refused.

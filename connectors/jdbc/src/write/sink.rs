@@ -25,7 +25,10 @@ impl TableWrite {
     fn attach(&self, input: &ChangeStream, uid: &str, is_bounded: bool) -> Result<()> {
         let sink = match self.key.is_empty() {
             true => input.sink_to(AppendSink { write: self.clone(), is_bounded }, &self.node.name),
-            false => self.sink(Upserts(self.clone())).attach(input, &self.node.name),
+            false => {
+                let upserts = Upserts::new(self.clone(), is_bounded);
+                self.sink(upserts).fenced(self.delivery()).attach(input, &self.node.name)
+            }
         };
         self.node.sink(sink, uid);
         Ok(())

@@ -38,7 +38,7 @@ pub fn run(capture: &Capture<MongoDb>) -> Result<()> {
 struct Session<'a> {
     capture: &'a Capture<MongoDb>,
     connection: Connection,
-    splits_events: bool,
+    server: start::Abilities,
     /// As it was sent.
     progress: Progress,
     changes: Changes<'a>,
@@ -55,14 +55,14 @@ impl<'a> Session<'a> {
         let server = &capture.settings[0].server;
         let connection =
             Connection::open(server, &format!("MongoDB at {}", server.hosts), capture.output.stop())?;
-        let splits_events = start::prepare(capture, &connection)?;
+        let server = start::prepare(capture, &connection)?;
         let (progress, changes) = (capture.output.progress(), Changes::new(capture));
         let transaction = (!progress.is_between_transactions).then(|| progress.time());
         let (stream, fragments, last_transaction) = (None, None, transaction.map(|_| Instant::now()));
         Ok(Session {
             capture,
             connection,
-            splits_events,
+            server,
             progress,
             changes,
             stream,
@@ -135,7 +135,7 @@ impl<'a> Session<'a> {
                     &self.connection,
                     &self.capture.settings,
                     position,
-                    self.splits_events,
+                    self.server.splits_events,
                     wait,
                 )?;
                 self.stream.insert(opened)
@@ -157,8 +157,8 @@ impl<'a> Session<'a> {
         }
         let after = position_after(answer, position.time).filter(|_| self.fragments.is_none());
         let position = after.unwrap_or(position);
-        self.transaction
-            .take_if(|time| is_empty && was_open && self.fragments.is_none() || position.time > *time);
+        let has_read_all = is_empty && was_open && self.fragments.is_none() && !self.server.is_router;
+        self.transaction.take_if(|time| has_read_all || position.time > *time);
         self.move_to(position)?;
         Ok(answered_at(answer).filter(|_| !is_empty))
     }

@@ -25,8 +25,15 @@ pub fn enable_images(database: &str, collection: &str) -> String {
     )
 }
 
-/// Brings the progress in line with the job's tables. Returns whether the server splits large events.
-pub fn prepare(capture: &Capture<MongoDb>, connection: &Connection) -> Result<bool> {
+/// What a stream must know of its server.
+pub struct Abilities {
+    pub splits_events: bool,
+    /// It merges the streams of shards, and may pause between the events of one transaction.
+    pub is_router: bool,
+}
+
+/// Brings the progress in line with the job's tables.
+pub fn prepare(capture: &Capture<MongoDb>, connection: &Connection) -> Result<Abilities> {
     let (known, mut problems) = (capture.output.progress(), Problems::default());
     // The time comes first: a collection that the lists below miss is newer, so the stream has all its documents.
     let hello = connection.read("admin", &doc! { "hello": 1 })?;
@@ -77,7 +84,12 @@ pub fn prepare(capture: &Capture<MongoDb>, connection: &Connection) -> Result<bo
     if is_new && given.is_none() {
         await_checkpoint(capture)?;
     }
-    Ok(hello.get_i32("maxWireVersion").is_ok_and(|version| version >= SPLITS_FROM_WIRE_VERSION))
+    Ok(Abilities {
+        splits_events: hello
+            .get_i32("maxWireVersion")
+            .is_ok_and(|version| version >= SPLITS_FROM_WIRE_VERSION),
+        is_router: hello.get_str("msg").is_ok_and(|role| role == "isdbgrid"),
+    })
 }
 
 /// Each with its database.

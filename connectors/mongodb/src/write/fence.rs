@@ -1,41 +1,23 @@
 //! The server finishes a write whose client has died or given up. It could undo a later one, so a new client waits for it.
 
-use std::time::{Duration, Instant};
-
-use flott_connector_base::retry::transient;
-use flott_dataflow::notices;
+use flott_connector_base::write::fence;
 use flott_schema::{ErrorKind, Result};
 use mongodb::bson::{Bson, Document, doc};
 
 use crate::client::{Collection, Connection, documents, malformed};
 
-const POLL: Duration = Duration::from_millis(50);
-const SLOW: Duration = Duration::from_secs(1);
-const WAIT_MAX: Duration = Duration::from_secs(60);
-
 /// Waits for the writes that run now, also those of other tasks, and not for those that begin meanwhile.
 pub fn await_earlier_writes(collection: &Collection, connection: &Connection) -> Result<()> {
     let Collection { server, database, name } = collection;
     // Before and between its statements, a write may name only its database.
-    let mut filter = doc! {
+    let filter = doc! {
         "appName": server.app_name(),
         "ns": { "$in": [format!("{database}.{name}"), format!("{database}.$cmd")] },
         "op": { "$nin": ["query", "getmore"] },
     };
-    let (started, mut has_warned) = (Instant::now(), false);
-    loop {
-        let ids = running(connection, &filter)?;
-        let Some(id) = ids.first() else { return Ok(()) };
-        let text = format!("{}: an earlier write is still running, with the opid {id}", connection.place);
-        if started.elapsed() > WAIT_MAX {
-            return Err(transient(format!("{text}; see why with db.currentOp()")));
-        }
-        if started.elapsed() > SLOW && !std::mem::replace(&mut has_warned, true) {
-            notices::say(&format!("{text}; the sink waits for it"));
-        }
-        filter.insert("opid", doc! { "$in": ids });
-        std::thread::sleep(POLL);
-    }
+    fence::await_earlier_writes(&connection.place, "see why with db.currentOp()", || {
+        Ok(running(connection, &filter)?.iter().map(|id| format!("the opid {id}")).collect())
+    })
 }
 
 /// Empty if the server does not tell. Without the right `inprog`, a router shows only its own operations.

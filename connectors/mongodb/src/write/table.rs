@@ -49,11 +49,8 @@ impl CollectionWrite {
             on_bad_row: options.on_bad_row("sink")?,
             ..UpsertSink::new(Arc::new(bulk), columns, key)
         };
-        Ok(CollectionWrite {
-            sink,
-            node: Node::new(table, options, "sink")?,
-            delivery: delivery(table, options)?,
-        })
+        let (node, delivery) = (Node::new(table, options, "sink")?, delivery(table, options)?);
+        Ok(CollectionWrite { sink: sink.fenced(delivery), node, delivery })
     }
 }
 

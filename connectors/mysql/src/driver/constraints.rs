@@ -40,6 +40,8 @@ pub fn spare_value(column: &ServerColumn) -> Option<String> {
     let bits = [("tinyint", 7), ("smallint", 15), ("mediumint", 23), ("int", 31), ("bigint", 63)];
     match (word, length) {
         _ if column.type_id & notes::GENERATED != 0 => None,
+        ("date" | "datetime", _) => Some(format!("{name} + INTERVAL 4000 YEAR")),
+        ("decimal", _) => Some(column.mirrored_decimal(&name)),
         ("char" | "varchar" | "binary" | "varbinary", Some(length)) => {
             Some(format!("LEFT(CONCAT(LEFT(SHA2({name}, 256), 12), {name}), {length})"))
         }

@@ -44,6 +44,8 @@ pub fn spare_value(column: &ServerColumn) -> Option<String> {
     let (name, ty) = (quote_name(&column.name), &column.type_name);
     match kind(column) {
         Kind::Int(bytes) => Some(format!("{name} # {}", i64::MAX >> (64 - 8 * u32::from(bytes)))),
+        Kind::Date | Kind::Timestamp | Kind::TimestampTz => Some(format!("{name} + INTERVAL '4000 years'")),
+        Kind::Numeric => Some(column.mirrored_decimal(&name)),
         Kind::Uuid => Some(format!("md5({name}::text)::uuid")),
         _ if kind(column) == Kind::Text || ty.ends_with("citext") => {
             Some(format!("(left(md5({name}::text), 12) || {name}::text)::{ty}"))

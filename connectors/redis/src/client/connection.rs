@@ -45,6 +45,27 @@ pub fn open(server: &Server, address: &Address) -> Result<Connection> {
     Ok(connection)
 }
 
+/// Like [`open`], but the server drops all other connections with this name, and what they still carry.
+pub fn open_alone(server: &Server, address: &Address, name: &str) -> Result<Connection> {
+    let mut connection = open(server, address)?;
+    // Proxies may hang up on `CLIENT`.
+    if take_name(&mut connection, name).is_ok() { Ok(connection) } else { open(server, address) }
+}
+
+/// The server's refusals are ignored: a user may lack these commands.
+fn take_name(connection: &mut Connection, name: &str) -> RedisResult<()> {
+    if let Value::BulkString(clients) = exchange(connection, cmd("CLIENT").arg(&["LIST", "TYPE", "normal"]))?
+    {
+        for line in String::from_utf8_lossy(&clients).lines() {
+            let field = |key: &str| line.split(' ').find_map(|field| field.strip_prefix(key));
+            if let Some(id) = field("id=").filter(|_| field("name=") == Some(name)) {
+                exchange(connection, cmd("CLIENT").arg(&["KILL", "ID", id]))?;
+            }
+        }
+    }
+    exchange(connection, cmd("CLIENT").arg(&["SETNAME", name])).map(drop)
+}
+
 /// A connection whose answers have the short deadline of connecting.
 pub fn log_in(server: &Server, address: &Address, login: &Login) -> Result<Connection> {
     let mut connection =

@@ -7,7 +7,7 @@ use flott_connector_base::retry::transient;
 use flott_schema::{Error, ErrorKind, Result};
 use redis::{ServerError, Value, cmd};
 
-use super::connection::{Connection, ask, open};
+use super::connection::{Connection, ask, open, open_alone};
 use super::errors::{lost, refused};
 use super::pipeline::Pipeline;
 use super::server::{Address, Mode, Server};
@@ -25,6 +25,8 @@ pub struct Client {
     server: Arc<Server>,
     /// How many replicas must confirm each pipeline.
     replicas: u32,
+    /// Of a writer that takes the place of earlier connections.
+    name: Option<String>,
     nodes: Vec<Node>,
     /// For each slot, a position in `nodes`.
     owners: Vec<u32>,
@@ -55,9 +57,15 @@ struct Step {
 impl Client {
     /// Also logs in, so that a wrong password shows before the first row.
     pub fn connect(server: Arc<Server>, replicas: u32) -> Result<Self> {
+        Client::connect_as(server, replicas, None)
+    }
+
+    /// With a name, each node drops the other connections that have it.
+    pub fn connect_as(server: Arc<Server>, replicas: u32, name: Option<String>) -> Result<Self> {
         let mut client = Client {
             server,
             replicas,
+            name,
             nodes: Vec::new(),
             owners: Vec::new(),
             is_stale: true,
@@ -65,7 +73,7 @@ impl Client {
         };
         client.find_masters()?;
         if !client.is_cluster() {
-            client.nodes[0].connect(&client.server, replicas)?;
+            client.nodes[0].connect(&client.server, replicas, client.name.as_deref())?;
         }
         Ok(client)
     }
@@ -132,7 +140,7 @@ impl Client {
         for (at, node) in self.nodes.iter_mut().enumerate().filter(|(_, node)| !node.unsent.is_empty()) {
             // A new connection would answer for what the failed one was sent.
             if node.failure.is_none() {
-                node.failure = node.connect(&self.server, self.replicas).err();
+                node.failure = node.connect(&self.server, self.replicas, self.name.as_deref()).err();
             }
             if let Some(Err(error)) =
                 node.connection.as_mut().map(|open| open.send_packed_command(&node.unsent))
@@ -232,9 +240,12 @@ impl Client {
 }
 
 impl Node {
-    fn connect(&mut self, server: &Server, replicas: u32) -> Result<()> {
+    fn connect(&mut self, server: &Server, replicas: u32, name: Option<&str>) -> Result<()> {
         if self.connection.is_none() {
-            self.connection = Some(open(server, &self.address)?);
+            self.connection = Some(match name {
+                Some(name) => open_alone(server, &self.address, name)?,
+                None => open(server, &self.address)?,
+            });
             // Otherwise each retry would write the same rows again while the replicas are away.
             if replicas > 0 {
                 self.wait_for_replicas(replicas, server).inspect_err(|_| self.connection = None)?;

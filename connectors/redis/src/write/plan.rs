@@ -94,12 +94,13 @@ impl RedisWrite {
             server: Arc::new(Server::new(options)?),
             replicas: options.number("sink.wait-replicas", 0, 1000)?.unwrap_or(0),
             encoding,
+            name: None,
         };
         let (sink, on_bad_row) =
             (UpsertSink::new(Arc::new(target), table.columns.clone(), key), options.on_bad_row("sink")?);
         let node = Node::new(table, options, "sink")?;
         Ok(RedisWrite {
-            sink: UpsertSink { buffering, on_bad_row, ..sink },
+            sink: UpsertSink { buffering, on_bad_row, ..sink }.fenced(delivery),
             exchange,
             place,
             changelog,

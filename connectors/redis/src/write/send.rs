@@ -5,8 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flott_connector_base::columns::Cells;
 use flott_connector_base::retry::transient;
+use flott_connector_base::write::fence::task_id;
 use flott_connector_base::write::{Destination, Refused, WriteClient};
 use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::context::OperatorContext;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::encode::{Encoder, Encoding};
@@ -15,10 +17,13 @@ use crate::client::{Client, Pipeline, Server};
 /// The server gets so many rows at a time while the others are encoded.
 const ROWS_AHEAD: usize = 512;
 
+#[derive(Clone)]
 pub struct Target {
     pub server: Arc<Server>,
     pub replicas: u32,
     pub encoding: Encoding,
+    /// Of the connections of all attempts of a fenced task.
+    pub name: Option<String>,
 }
 
 impl Destination for Target {
@@ -26,8 +31,12 @@ impl Destination for Target {
         self.server.describe()
     }
 
+    fn of_task(&self, ctx: &OperatorContext) -> Option<Arc<dyn Destination>> {
+        Some(Arc::new(Target { name: Some(format!("flott-{:032x}", task_id(ctx))), ..self.clone() }))
+    }
+
     fn connect(&self) -> Result<Box<dyn WriteClient>> {
-        let client = Client::connect(self.server.clone(), self.replicas)?;
+        let client = Client::connect_as(self.server.clone(), self.replicas, self.name.clone())?;
         Ok(Box::new(Sender {
             pipeline: Pipeline::new(client.is_cluster()),
             client,

@@ -4,7 +4,7 @@
 //! that, the transaction is repeated *carefully*: rows first give up their unique values, references that point forward
 //! are written last, and a request that is still refused is halved down to its bad rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use arrow_array::new_null_array;
 
@@ -22,8 +22,8 @@ use crate::write::options::TableWrite;
 #[derive(Default)]
 pub struct Lessons {
     pub is_careful: bool,
-    /// Rows that were set aside: their table, batch and position.
-    pub refused: BTreeSet<(usize, usize, u32)>,
+    /// Rows that were set aside, and deletes that must not be sent: their table, batch and position.
+    pub skipped: BTreeSet<(usize, usize, u32)>,
 }
 
 /// One attempt at a transaction.
@@ -54,11 +54,12 @@ enum Statement<'a> {
 impl Passes<'_> {
     /// Returns `false` if the transaction must be rolled back and repeated: a row that was prepared turned out to be bad.
     pub fn write(&mut self, order: &[usize]) -> Result<bool> {
-        let (members, is_careful, refused) =
-            (self.members, self.lessons.is_careful, self.lessons.refused.len());
+        let (members, is_careful) = (self.members, self.lessons.is_careful);
         let order = Vec::from_iter(order.iter().copied().filter(|at| self.work.shares[*at].has_rows));
         let (parents, leaves): (Vec<usize>, Vec<usize>) =
             order.iter().partition(|at| members[**at].is_referenced);
+        parents.iter().try_for_each(|at| self.skip_moves(*at, &parents))?;
+        let skipped = self.lessons.skipped.len();
         leaves.iter().try_for_each(|at| self.pass(*at, Rows::Deletes, Statement::Delete, true))?;
         let careful = Vec::from_iter(order.iter().copied().filter(|_| is_careful));
         for &at in &careful {
@@ -86,7 +87,35 @@ impl Passes<'_> {
         parents.iter().rev().try_for_each(|at| self.pass(*at, Rows::Deletes, Statement::Delete, true))?;
         let has_prepared =
             |at: &usize| members[*at].release != Release::Nothing || !members[*at].forward.is_empty();
-        Ok(self.lessons.refused.len() == refused || !careful.iter().any(has_prepared))
+        Ok(self.lessons.skipped.len() == skipped || !careful.iter().any(has_prepared))
+    }
+
+    /// A row may move between two `INSERT`s into one table. The delete of a parent comes last, and would remove it.
+    fn skip_moves(&mut self, at: usize, parents: &[usize]) -> Result<()> {
+        let (members, shares) = (self.members, &self.work.shares);
+        let name = |at: usize| members[at].table.name();
+        let others =
+            Vec::from_iter(parents.iter().copied().filter(|other| *other != at && name(*other) == name(at)));
+        if others.is_empty() || !shares[at].has_deletes {
+            return Ok(());
+        }
+        let mut deleted = HashMap::new();
+        self.link.each(at, &shares[at], |number, rows| {
+            let (identity, (deletes, _)) =
+                (members[at].table.identities(rows)?, members[at].table.in_order(rows)?);
+            deleted.extend(deletes.into_iter().map(|row| (identity(row), (at, number, row))));
+            Ok(())
+        })?;
+        others.into_iter().try_for_each(|other| {
+            let table = &members[other].table;
+            self.link.each(other, &shares[other], |_, rows| {
+                let (identity, (_, upserts)) = (table.identities(rows)?, table.in_order(rows)?);
+                self.lessons
+                    .skipped
+                    .extend(upserts.into_iter().filter_map(|row| deleted.remove(&identity(row))));
+                Ok(())
+            })
+        })
     }
 
     /// Sends a statement for some rows of a table. Unless it `is_final`, rows that it cannot change are left as they are.
@@ -98,7 +127,7 @@ impl Passes<'_> {
         self.link.each(at, share, |number, rows| {
             let (deletes, upserts) = member.table.in_order(rows)?;
             let mut positions = if matches!(which, Rows::Deletes) { deletes } else { upserts };
-            positions.retain(|row| !self.lessons.refused.contains(&(at, number, *row)));
+            positions.retain(|row| !self.lessons.skipped.contains(&(at, number, *row)));
             let mut unsent = Vec::from_iter(positions.chunks(write.buffering.max_rows).rev());
             while let Some(positions) = unsent.pop() {
                 if !self.lessons.is_careful {
@@ -119,7 +148,7 @@ impl Passes<'_> {
                                     &error,
                                     bad_rows,
                                 )?;
-                                self.lessons.refused.insert((at, number, row));
+                                self.lessons.skipped.insert((at, number, row));
                             }
                             [_] => {}
                             _ => {

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use flott_connector_base::feed::caught;
+use flott_connector_base::write::fence::await_lease;
 use flott_connectors::bad_record::BadRecords;
 use flott_dataflow::context::{OperatorContext, OperatorMetrics};
-use flott_dataflow::notices;
+use flott_dataflow::lease;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::link::{Link, Report, Work};
-use super::marker::{self, Attempt, Marker};
 use super::order::{Member, parents_first};
 use super::passes::{Lessons, Passes};
 use crate::driver::{Connection, ServerColumn};
 use crate::write::keyed::Keyed;
+use crate::write::marker::{Attempt, Marker};
 use crate::write::options::TableWrite;
 
 /// What the thread starts with.
@@ -50,9 +51,17 @@ fn run(plan: &Plan, link: &Link) -> Result<()> {
     let retry = plan.writes[0].table.retry;
     let (first, marker) = retry.run(&link.stop, || {
         let mut session = Session::open(&plan.writes)?;
-        session.claim(plan).map(|marker| (session, marker))
+        let (schema, table) = (&session.members[0].table.relation.schema, plan.writes[0].table.describe());
+        await_lease(&link.stop)?;
+        Marker::claim(&mut *session.connection, schema, &table, plan.attempt).map(|marker| (session, marker))
     })?;
-    link.report(Report::Connected(first.members.iter().map(|member| member.is_constrained).collect()));
+    // The delete of one statement must not come at a later cut than the upsert of another.
+    let is_shared = |one: &Member| {
+        first.members.iter().filter(|other| other.table.name() == one.table.name()).count() > 1
+    };
+    link.report(Report::Connected(
+        first.members.iter().map(|one| one.is_constrained || is_shared(one)).collect(),
+    ));
     let bad_rows =
         plan.writes.iter().map(|write| BadRecords::new(write.on_bad_row.clone(), plan.metrics.clone()));
     let (mut bad_rows, mut kept) = (Vec::from_iter(bad_rows), Some(first));
@@ -91,24 +100,6 @@ impl Session {
         Ok(Session { connection, members, order })
     }
 
-    /// `None` if the user may not have a marker.
-    fn claim(&mut self, plan: &Plan) -> Result<Option<Marker>> {
-        let schema = &self.members[0].table.relation.schema;
-        match Marker::claim(&mut *self.connection, schema, plan.attempt) {
-            Err(error) if error.kind() != ErrorKind::Io => {
-                notices::say(&format!(
-                    "a task that hangs and wakes after its restart could overwrite newer rows of {}. To prevent that, \
-                     GRANT CREATE on '{schema}', and SELECT, INSERT, UPDATE and DELETE on its table {}: {}",
-                    plan.writes[0].table.describe(),
-                    marker::NAME,
-                    error.message()
-                ));
-                Ok(None)
-            }
-            claimed => claimed.map(Some),
-        }
-    }
-
     /// Returns `false` if the transaction was rolled back, and is to be repeated with what `lessons` now has.
     fn commit(
         &mut self,
@@ -118,6 +109,7 @@ impl Session {
         lessons: &mut Lessons,
     ) -> Result<bool> {
         let (connection, members) = (&mut *self.connection, &self.members);
+        await_lease(&link.stop)?;
         connection.execute("BEGIN")?;
         let mut write = || {
             marker.iter().try_for_each(|marker| marker.set(connection, work.checkpoint))?;
@@ -125,6 +117,8 @@ impl Session {
                 .write(&self.order)?;
             bad_rows.iter_mut().try_for_each(BadRecords::flush)?;
             link.stop.check()?;
+            // Waiting here would keep the rows locked for the successor.
+            let is_done = is_done && (marker.is_some() || !lease::has_lapsed());
             connection.execute(if is_done { "COMMIT" } else { "ROLLBACK" }).map(|_| is_done)
         };
         match write() {

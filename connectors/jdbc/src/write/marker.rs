@@ -1,24 +1,25 @@
-//! Flott's own table beside the first one of a group. A row has a sink's last checkpoint, and the attempt that may write.
+//! Flott's own table beside a sink's. A row has a task's last checkpoint, if it knows one, and the attempt that may write.
 //!
 //! Each transaction updates that row first. So an attempt that was given up for dead commits nothing after its
 //! successor has begun.
 
 use std::hash::{BuildHasher, RandomState};
 
+use flott_connector_base::write::fence::task_id;
 use flott_dataflow::context::OperatorContext;
-use flott_schema::ids::OperatorId;
+use flott_dataflow::notices;
 use flott_schema::{Error, ErrorKind, Result};
 
 use crate::driver::Connection;
 use crate::table::quoted;
 
-pub const NAME: &str = "flott_checkpoints";
+const NAME: &str = "flott_checkpoints";
 const COLUMNS: &str = "sink CHAR(32) NOT NULL PRIMARY KEY, job CHAR(32) NOT NULL, attempt CHAR(32) NOT NULL, \
     checkpoint_id BIGINT NOT NULL, commits BIGINT NOT NULL, committed_ms BIGINT NOT NULL";
 /// Of the row of a sink that writes nothing, such as that of an ended job.
 const LIFETIME_MS: i64 = 30 * 86_400_000;
 
-/// One run of a group's task.
+/// One run of a sink's task.
 #[derive(Clone, Copy)]
 pub struct Attempt {
     job: u128,
@@ -29,14 +30,11 @@ pub struct Attempt {
 impl Attempt {
     pub fn of(ctx: &OperatorContext) -> Self {
         let (job, random) = (ctx.task.job.0, || u128::from(RandomState::new().hash_one(std::process::id())));
-        Attempt {
-            job,
-            sink: OperatorId::of_uid(&format!("{job:x} {}", ctx.uid)).0,
-            id: random() << 64 | random(),
-        }
+        Attempt { job, sink: task_id(ctx), id: random() << 64 | random() }
     }
 }
 
+#[derive(Clone)]
 pub struct Marker {
     /// Quoted.
     name: String,
@@ -48,8 +46,28 @@ fn now_ms() -> i64 {
 }
 
 impl Marker {
+    /// `None` if the user may not have a marker, who is then told the grant. `table` describes the sink's table.
+    pub fn claim(
+        connection: &mut dyn Connection,
+        schema: &str,
+        table: &str,
+        attempt: Attempt,
+    ) -> Result<Option<Self>> {
+        match Marker::take_over(connection, schema, attempt) {
+            Err(error) if error.kind() != ErrorKind::Io => {
+                notices::say(&format!(
+                    "a late request of a failed task could overwrite newer rows of {table}. To prevent that, \
+                     GRANT CREATE on '{schema}', and SELECT, INSERT, UPDATE and DELETE on its table {NAME}: {}",
+                    error.message()
+                ));
+                Ok(None)
+            }
+            claimed => claimed.map(Some),
+        }
+    }
+
     /// Creates the table if need be, and takes the sink's row over. That waits for an open transaction of its former owner.
-    pub fn claim(connection: &mut dyn Connection, schema: &str, attempt: Attempt) -> Result<Self> {
+    fn take_over(connection: &mut dyn Connection, schema: &str, attempt: Attempt) -> Result<Self> {
         let name = quoted(connection, schema, NAME);
         if connection.table(Some(schema), NAME)?.is_none() {
             // Another job may create it at the same time.
@@ -58,10 +76,10 @@ impl Marker {
                 created?;
             }
         }
-        let (marker, Attempt { sink, id, .. }) = (Marker { name, attempt }, attempt);
+        let (marker, Attempt { job, sink, id }) = (Marker { name, attempt }, attempt);
         let name = &marker.name;
         let claim = format!(
-            "UPDATE {name} SET attempt = '{id:032x}', commits = commits + 1 WHERE sink = '{sink:032x}'"
+            "UPDATE {name} SET job = '{job:032x}', attempt = '{id:032x}', commits = commits + 1 WHERE sink = '{sink:032x}'"
         );
         if connection.execute(&claim)? == 0 {
             marker.insert(connection, 0)?;
