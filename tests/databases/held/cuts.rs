@@ -148,3 +148,33 @@ fn watermarks_wait_for_the_snapshot() {
     ));
     script.eventually(|_| result(&db), ["1|10000", "2|10000"]);
 }
+
+#[test]
+fn a_bounded_table_beside_a_capture_counts_only_whole() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("INSERT INTO t SELECT n, 0, 1 FROM generate_series(1, 40) n");
+    let slow = "CREATE TABLE slow (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '10',
+        'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '40');";
+    let job = keeping(&db, "SELECT 1, COUNT(*) FROM t JOIN slow ON t.id = slow.n");
+    let mut script = Script::start(&format!("{slow} {job}"));
+    only(&mut script, || result(&db).concat(), &["", "1|40"]);
+    script.restore();
+    db.run("DELETE FROM t WHERE id > 30");
+    only(&mut script, || result(&db).concat(), &["1|40", "1|30"]);
+}
+
+#[test]
+fn a_division_over_upserts_fails_only_at_a_commit() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("ALTER TABLE t REPLICA IDENTITY DEFAULT; INSERT INTO t VALUES (1, 0, 1)");
+    let job = keeping(&db, "SELECT id, 100 / v FROM t");
+    let job = job.replace(&db.cdc("t"), &(db.cdc("t") + ", 'changelog-mode' = 'upsert'"));
+    let mut script = Script::start(&format!("SET 'table.exec.batch-size' = '1'; {job}"));
+    script.eventually(|_| result(&db), ["1|100"]);
+    db.run("BEGIN; UPDATE t SET v = 0; UPDATE t SET v = 5; COMMIT");
+    script.eventually(|_| result(&db), ["1|20"]);
+    db.run("UPDATE t SET v = 0");
+    assert!(script.wait().failed_with(1).contains("by zero"));
+}

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{create_tables, keeping, result};
-use crate::process::{Started, flott, run};
+use crate::process::{Started, example_text, flott, run};
 use crate::servers::database::{self, Database};
 use crate::servers::sql::eventually;
 
@@ -81,6 +81,8 @@ fn the_same_command_resumes_from_its_state_folder() {
         db.run("UPDATE t SET g = g + 1 WHERE id = 3");
         assert!(job_folders(state.path()) <= 2);
     }
+    // Each run has taken the row over from the one before.
+    assert_eq!(db.value("SELECT COUNT(*) FROM flott_checkpoints"), "1");
 }
 
 #[test]
@@ -108,4 +110,56 @@ fn a_state_folder_serves_one_job_and_leaves_others_alone() {
     assert!(stderr.contains("--state is for a script with one INSERT"), "{stderr}");
     sql("INSERT INTO a VALUES (2)").succeeded();
     assert!(foreign.exists());
+}
+
+#[test]
+fn a_program_resumes_from_its_state_folder_and_keeps_it_while_it_lives() {
+    let state = tempfile::tempdir().unwrap();
+    let (folder, job) = (state.path().to_str().unwrap(), example_text("test_job"));
+    let command = || {
+        flott(&[
+            "run",
+            "--state",
+            folder,
+            "-p",
+            "1",
+            "-Dexecution.checkpointing.interval=100ms",
+            &job,
+            "endless",
+        ])
+    };
+    let number = |line: String| line.rsplit(' ').next().unwrap().trim().parse::<u64>().unwrap();
+    let first = Started::new(&mut command());
+    assert_eq!(number(first.next_line()), 0);
+    let inside = |folder: std::path::PathBuf| {
+        folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path())
+    };
+    let checkpoints = || {
+        let all = inside(state.path().join("flott-state")).flat_map(inside);
+        Vec::from_iter(all.filter(|folder| folder.join("_metadata").exists()))
+    };
+    for _ in 0..3 {
+        let before = checkpoints();
+        eventually(|| checkpoints().iter().any(|folder| !before.contains(folder)), true);
+    }
+    assert!(run(&mut command()).failed_with(2).contains("is in use by another process"));
+    first.signal_group(libc::SIGINT);
+    first.wait();
+    assert!(number(Started::new(&mut command()).next_line()) > 0);
+}
+
+#[test]
+fn two_updating_statements_into_one_table_are_warned_of() {
+    let insert = |rest: &str| {
+        format!("INSERT INTO t SELECT CAST(n AS STRING), 'v' FROM numbers GROUP BY n HAVING COUNT(*) {rest};")
+    };
+    let text = format!(
+        "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen');
+         CREATE TABLE t (k STRING, v STRING) WITH ('connector' = 'redis', 'host' = '127.0.0.1', 'command' = 'set');
+         EXPLAIN STATEMENT SET BEGIN {} {} END",
+        insert("< 5"),
+        insert(">= 5")
+    );
+    let stderr = run(&mut flott(&["sql", "-e", &text])).stderr;
+    assert!(stderr.contains("several statements write table 't'"), "{stderr}");
 }

@@ -1,5 +1,7 @@
 //! Results that must not depend on what their input once held.
 
+use std::collections::BTreeSet;
+
 use super::{create_tables, keeping, result};
 use crate::servers::database;
 use crate::servers::sql::{Script, run_sql};
@@ -71,4 +73,26 @@ fn a_journal_is_applied_in_its_order_by_several_tasks() {
     ))
     .succeeded();
     assert_eq!(result(&db), ["0|0"]);
+}
+
+#[test]
+fn sorted_input_gives_a_temporal_join_its_versions_in_order() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let line = |id: usize| format!("{id},{},2026-01-01 00:{:02}:{:02}\n", id % 40, id / 60, id % 60);
+    std::fs::write(&file, String::from_iter((0..2000).map(line))).unwrap();
+    let printed = run_sql(&format!(
+        "SET 'parallelism.default' = '3'; SET 'table.exec.batch-size' = '7';
+         CREATE TABLE r (id INT, k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' SECOND)
+         WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv', 'scan.parallelism' = '1');
+         CREATE VIEW latest AS SELECT k, id, ts FROM (
+           SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM r WHERE MOD(id, 7) <> 0) WHERE n = 1;
+         CREATE TABLE shown (id INT, version INT) WITH ('connector' = 'print');
+         INSERT INTO shown SELECT r.id, l.id FROM r JOIN latest FOR SYSTEM_TIME AS OF r.ts AS l ON r.k = l.k",
+        file.path().display()
+    ))
+    .succeeded();
+    let found =
+        BTreeSet::from_iter(printed.lines().filter_map(|line| Some(line.split_once("+I")?.1.to_string())));
+    let version = |id: i32| Some(if id % 7 == 0 { id - 40 } else { id }).filter(|version| *version >= 0);
+    assert_eq!(found, (0..2000).filter_map(|id| Some(format!("[{id}, {}]", version(id)?))).collect());
 }

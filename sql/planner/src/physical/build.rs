@@ -19,6 +19,7 @@ use flott_types::Type;
 use flott_types::connector::Changelog;
 
 use super::delivery::Groups;
+use super::filling::filling;
 use super::node::{Node, Step, shorten};
 use super::passing;
 use super::plan::Plan;
@@ -35,7 +36,7 @@ impl Plan {
     /// Returns the rows of a query, and nothing for inserts.
     pub fn build(&self, env: &StreamEnv) -> Result<Option<ChangeStream>> {
         let (mut streams, mut scans) = (Vec::<ChangeStream>::new(), Scans::new(self, &self.uids));
-        let (time_origins, copies) = (self.time_origins(), self.copies());
+        let (time_origins, copies, fills) = (self.time_origins(), self.copies(), self.fills());
         let (mut groups, mut errors) = (Groups::default(), Vec::new());
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
@@ -110,6 +111,7 @@ impl Plan {
                     input().clone()
                 }
             };
+            let rows = if fills[at] { filling(&rows.keep_order(keeps_order), &uid) } else { rows };
             // Each input of a union keeps its own choice.
             streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(keeps_order) });
         }

@@ -1,5 +1,6 @@
 //! Adds the sinks of a plan to a job, each behind what holds its changes until a checkpoint.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow_array::ArrayRef;
@@ -12,7 +13,7 @@ use flott_schema::Result;
 use flott_syntax::is_secret_option;
 use flott_table::hold::FormerHold;
 use flott_table::stateful::{Runner, Signature};
-use flott_types::connector::Delivery;
+use flott_types::connector::{Changelog, Delivery};
 use flott_types::held::{HeldTable, JointInput, JointWrite, Rules, hold};
 use flott_types::{Type, ZoneId};
 
@@ -178,6 +179,27 @@ impl Plan {
         let mut numbered = groups.0.into_iter().zip(1..);
         numbered.try_for_each(|((joint, connector, inputs), number)| {
             (joint.build)(inputs, &format!("{connector} commits {number}"), uids.clone())
+        })
+    }
+
+    /// Tables with a key that several statements fill, of which one deletes. Their writers do not know of each other.
+    pub(super) fn shared_tables(&self) -> impl Iterator<Item = String> {
+        let mut tables = BTreeMap::<&str, (usize, bool)>::new();
+        for (node, _) in &self.nodes {
+            if let Step::Sink(sink) = &node.step
+                && sink.write.changelog() == Changelog::Upsert
+                && sink.write.delivery() != Delivery::Unstated
+                && !matches!(self.route(node, sink), Route::Joint(_))
+            {
+                let (statements, deletes) = tables.entry(&sink.info.name).or_default();
+                (*statements, *deletes) = (*statements + 1, *deletes || node.retracts());
+            }
+        }
+        tables.into_iter().filter(|(_, (statements, deletes))| *statements > 1 && *deletes).map(|(name, _)| {
+            format!(
+                "several statements write table '{name}', so a row that moves from one to another can be lost; \
+                 to rule that out, write one INSERT with UNION ALL"
+            )
         })
     }
 

@@ -43,14 +43,6 @@ pub fn describe(emit: Emit) -> &'static str {
     }
 }
 
-/// Whether the old rows of a relation's updates need no further state.
-fn retracts_cheaply(rel: &Rel) -> bool {
-    match &rel.op {
-        Op::Calc { .. } => retracts_cheaply(&rel.inputs[0]),
-        op => matches!(op, Op::Group { .. } | Op::Rank { .. }),
-    }
-}
-
 fn leaf(rel: &Rel, kind: &'static str, detail: String, step: Step) -> Node {
     let (names, types) = rel.fields.iter().map(|field| (field.name.clone(), field.ty.clone())).unzip();
     Node { names, types, is_bounded: rel.is_bounded, ..Node::new(kind, detail, step, Vec::new()) }
@@ -66,7 +58,7 @@ impl Lowering<'_> {
         // Only its retraction tells that a row which has failed is gone.
         let may_fail =
             self.settings.guards_changes() && filter.iter().chain(project).any(may_fail_in_passing);
-        let input = self.lower(rel, &needed, with_before || may_fail && retracts_cheaply(rel))?;
+        let input = self.lower(rel, &needed, with_before || may_fail && !self.settings.is_batch)?;
         let rows = input.rows;
         Ok(Node { rows, ..input.calc(remap(filter), remap(project)) })
     }

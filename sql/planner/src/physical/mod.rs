@@ -6,6 +6,7 @@ mod capture;
 mod changelog;
 mod delivery;
 mod drift;
+mod filling;
 mod group;
 mod hash_join;
 mod join;

@@ -209,7 +209,11 @@ impl Plan {
             ));
             grows.into_iter().chain(drifts.map(caution)).map(move |warning| (self.place(at), warning))
         };
-        let stale = self.stale_rows().chain(self.unordered_journals()).map(|text| (None, caution(text)));
+        let stale = self
+            .stale_rows()
+            .chain(self.shared_tables())
+            .chain(self.unordered_journals())
+            .map(|text| (None, caution(text)));
         self.nodes.iter().enumerate().flat_map(warnings).chain(stale).collect()
     }
 
