@@ -1,8 +1,6 @@
-"""Change capture: the snapshot and the log beside Debezium, one large transaction, and latency."""
+"""Change capture: the snapshot and the log beside Debezium."""
 
 import os
-import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,9 +11,6 @@ from servers import Database
 PER_TRANSACTION = 1000
 # Debezium's uncounted share of the rows.
 WARM_UP = 0.4
-CHANGES_PER_SECOND = 5000
-CHANGES_PER_COMMIT = 10
-WARM_UP_SECONDS = 1
 
 
 def counting(database: Database, *counts: int) -> str:
@@ -105,60 +100,3 @@ def reading(database: Database, work: Path, rows: int, wanted: set[str]) -> Iter
     with flott(sql, work / "log", ["-s", str(last_checkpoint(work / "snapshot"))]) as job:
         wait_for_count(job, logged.stop)
         yield figure("log", rows / job.cpu_seconds(), peer_speed, 10)
-
-
-def memory(database: Database, work: Path, rows: int) -> Iterator[Figure]:
-    database.create("items")
-    with flott(counting(database, 1, 2, rows + 2), work) as job:
-        # The first row may come with the snapshot; the second shows that the log is being read.
-        for key in range(2):
-            database.fill("items", range(key, key + 1), 1)
-            wait_for_count(job, key + 1)
-        database.fill("items", range(2, rows + 2), rows)
-        wait_for_count(job, rows + 2)
-        peak = job.peak_megabytes()
-    yield Figure(f"{database.title}, one transaction of {rows:,} rows, peak MB", peak, "below 200", peak < 200)
-
-
-def write_steadily(database: Database, commits: int) -> float:
-    """Stamps each row with the server's time before its commit. Returns the changes per second."""
-    now = "EXTRACT(EPOCH FROM statement_timestamp()) * 1000000" if database.is_postgres else "UNIX_TIMESTAMP(NOW(6)) * 1000000"
-    began = time.monotonic()
-    with subprocess.Popen(database.command(), bufsize=0, stdin=subprocess.PIPE) as client:
-        for commit in range(commits):
-            first = commit * CHANGES_PER_COMMIT
-            time.sleep(max(0, began + first / CHANGES_PER_SECOND - time.monotonic()))
-            values = ", ".join(f"({key}, {now})" for key in range(first, first + CHANGES_PER_COMMIT))
-            assert client.stdin
-            client.stdin.write(f"INSERT INTO events VALUES {values};\n".encode())
-    if client.returncode:
-        raise Failure("the writer failed")
-    return commits * CHANGES_PER_COMMIT / (time.monotonic() - began)
-
-
-def latency(database: Database, sink: Database, work: Path, seconds: int) -> Iterator[Figure]:
-    """From before the commit in the source to the commit in PostgreSQL, which records its time."""
-    table = "CREATE TABLE events (id BIGINT PRIMARY KEY, micros BIGINT)"
-    database.run(table + ("; ALTER TABLE events REPLICA IDENTITY FULL" if database.is_postgres else ""))
-    sink.run(table)
-    sql = f"""
-        CREATE TABLE events (id BIGINT, micros BIGINT, {KEY}) WITH ({database.cdc("events")});
-        CREATE TABLE mirror (id BIGINT, micros BIGINT, {KEY}) WITH ({sink.jdbc("events")});
-        INSERT INTO mirror SELECT * FROM events"""
-    changes = (WARM_UP_SECONDS + seconds) * CHANGES_PER_SECOND
-    with flott(sql, work) as job:
-
-        def wait_for_rows(count: int) -> None:
-            job.until("the changes arrive", lambda: sink.run("SELECT COUNT(*) FROM events") == str(count))
-
-        for count in (1, 2):
-            database.run(f"INSERT INTO events VALUES ({-count}, 0)")
-            wait_for_rows(count)
-        wait_for_checkpoint(job, work)
-        rate = write_steadily(database, changes // CHANGES_PER_COMMIT)
-        wait_for_rows(changes + 2)
-    milliseconds = "EXTRACT(EPOCH FROM pg_xact_commit_timestamp(xmin)) * 1000 - micros / 1000.0"
-    shares = ", ".join(f"percentile_cont({share}) WITHIN GROUP (ORDER BY {milliseconds})" for share in (0.5, 0.99))
-    median, p99 = map(float, sink.run(f"SELECT {shares} FROM events WHERE id >= {WARM_UP_SECONDS * CHANGES_PER_SECOND}").split())
-    name = f"{database.title}, commit to sink at {rate:,.0f} changes a second, p99 in ms (median {median:.0f})"
-    yield Figure(name, p99, "below 100", p99 < 100 and rate > 0.95 * CHANGES_PER_SECOND)

@@ -3,8 +3,10 @@
 snapshot, log  Flott's figure counts its whole process, with a checkpoint every second. That of Debezium's embedded engine leaves out
                JVM start, JIT compilation and the first 40 % of the rows. The log is written beforehand, in transactions of 1,000
                inserts. Neither figure counts the server's CPU time.
-latency        Transactions of 10 inserts are mirrored into PostgreSQL. The time ends at the commit there.
-memory         The peak resident memory of the whole process, which counts the rows of one transaction.
+latency        A table is mirrored into PostgreSQL with --state and no settings. A transaction has 5 inserts. The time ends at the
+               commit there.
+backlog        Such a job resumes, and catches up with transactions of 1,000 inserts. Its peer is the same job with immediate writes.
+memory         The peak resident memory of such a job while it copies one transaction.
 sinks          One task copies a CSV file. Its time includes starting the process. The peer has one connection too.
 lookup         Keys from a CSV file are joined with 10,000 rows in PostgreSQL. The whole process counts.
 stores         The sinks and lookups of ClickHouse, MongoDB, Redis, HBase, Hive and Iceberg. Each NAME_figures.py states its method.
@@ -29,13 +31,14 @@ import hbase_figures
 import hive_figures
 import iceberg_figures
 import lookup
+import mirror
 import mongodb_figures
 import redis_figures
 import sinks
 from common import Failure, Figure
 from servers import Database, Search, serve
 
-FIGURES = ["snapshot", "log", "latency", "memory", "sinks", "lookup", "stores"]
+FIGURES = ["snapshot", "log", "latency", "backlog", "memory", "sinks", "lookup", "stores"]
 STORES = {
     "clickhouse": clickhouse_figures.figures,
     "mongodb": mongodb_figures.figures,
@@ -68,6 +71,7 @@ def arguments() -> argparse.Namespace:
 
 
 Step = Callable[[Path], Iterator[Figure]]
+Mirroring = Callable[[Database, Database, Path, int], Iterator[Figure]]
 
 
 def steps(args: argparse.Namespace, servers: ExitStack) -> Iterator[tuple[str, Step]]:
@@ -85,9 +89,12 @@ def steps(args: argparse.Namespace, servers: ExitStack) -> Iterator[tuple[str, S
 
         return step
 
-    def latency(database: Database, work: Path) -> Iterator[Figure]:
-        with server("postgres").fresh() as sink:
-            yield from capture.latency(database, sink, work, max(1, rows // 100_000))
+    def into(product: str, measure: Mirroring, size: int) -> Callable[[Database, Path], Iterator[Figure]]:
+        def copy(database: Database, work: Path) -> Iterator[Figure]:
+            with server(product).fresh() as sink:
+                yield from measure(database, sink, work, size)
+
+        return copy
 
     def index(work: Path) -> Iterator[Figure]:
         with serve("search") as (port, _):
@@ -97,7 +104,9 @@ def steps(args: argparse.Namespace, servers: ExitStack) -> Iterator[tuple[str, S
         if args.only & {"snapshot", "log"}:
             yield f"{product} snapshot and log", on(product, partial(capture.reading, rows=rows, wanted=args.only))
         if "latency" in args.only:
-            yield f"{product} latency", on(product, latency)
+            yield f"{product} latency", on(product, into("postgres", mirror.latency, max(1, rows // 100_000)))
+        if "backlog" in args.only:
+            yield f"{product} backlog", on(product, into(product, mirror.backlog, rows))
         if "sinks" in args.only and product == "postgres":
             yield f"{product} appends", on(product, partial(sinks.table, rows=rows, is_upsert=False))
         if "sinks" in args.only:
@@ -105,7 +114,7 @@ def steps(args: argparse.Namespace, servers: ExitStack) -> Iterator[tuple[str, S
         if "lookup" in args.only and product == "postgres":
             yield "lookup", on(product, partial(lookup.join, rows=20 * rows))
         if "memory" in args.only:
-            yield f"{product} memory", on(product, partial(capture.memory, rows=5 * rows))
+            yield f"{product} memory", on(product, into(product, mirror.memory, 5 * rows))
     if "sinks" in args.only and "search" in args.on:
         yield "search sink", index
     for name, figures in STORES.items():
