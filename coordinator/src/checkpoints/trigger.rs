@@ -39,7 +39,9 @@ pub(super) struct Trigger {
     failed_ms: Option<u64>,
     /// The start of the last snapshot, and the time that the last complete one spent on work, not in queues.
     began_ms: Option<u64>,
-    cost_ms: u64,
+    cost_ms: Option<u64>,
+    /// After a snapshot, before one that tasks request.
+    pause_ms: u64,
     /// Whether changes have begun to wait since that start.
     is_requested: bool,
     is_on_object_store: bool,
@@ -61,9 +63,11 @@ impl Trigger {
         Trigger { is_on_object_store, ..Trigger::default() }
     }
 
-    /// Records what a complete snapshot has cost.
+    /// Records what a complete snapshot has cost. The cheaper of the last two counts: one slow sync would otherwise
+    /// delay changes nine times as long again.
     pub(super) fn paid(&mut self, cost_ms: u64) {
-        self.cost_ms = cost_ms;
+        let before_ms = self.cost_ms.replace(cost_ms);
+        self.pause_ms = pause_after(cost_ms.min(before_ms.unwrap_or(cost_ms)));
     }
 
     /// The job has changed.
@@ -157,7 +161,7 @@ impl Trigger {
         let spacing_ms = if is_dear { OBJECT_STORE_SPACING_MS } else { SPACING_MS };
         let after =
             |since: Option<u64>, wait_ms| since.map_or(0, |since_ms: u64| since_ms.saturating_add(wait_ms));
-        after(self.began_ms, spacing_ms).max(after(self.ended_ms, pause_after(self.cost_ms)))
+        after(self.began_ms, spacing_ms).max(after(self.ended_ms, self.pause_ms))
     }
 }
 
@@ -187,5 +191,15 @@ mod tests {
         assert_eq!(served_ms("/data", 5, 3_000), Some(4_005));
         assert_eq!(served_ms("s3://bucket", 5, 0), Some(2_000));
         assert_eq!(served_ms("s3://bucket", 5, 100), Some(1_105));
+    }
+
+    #[test]
+    fn one_slow_checkpoint_causes_no_long_pause() {
+        let mut trigger = Trigger::new("/data");
+        let pauses_ms = [5, 600, 5, 600, 600].map(|cost_ms| {
+            trigger.paid(cost_ms);
+            trigger.pause_ms
+        });
+        assert_eq!(pauses_ms, [10, 10, 10, 10, 5_400]);
     }
 }
