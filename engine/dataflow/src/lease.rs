@@ -1,7 +1,7 @@
 //! How long this process can be sure that no successor runs its tasks.
 //!
 //! An executor that was frozen or cut off may have been replaced, and learns that late. Its lease has lapsed by then, so
-//! sinks that hold their changes write nothing stale. A process without a worker has no lease, and none can lapse.
+//! sinks that hold their changes start no new request. A process without a worker has no lease, and none can lapse.
 
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant, SystemTime};

@@ -17,7 +17,7 @@ use super::table::HeldTable;
 /// The names of the list and of the table in snapshots.
 const LIST: &str = "held-changes.1";
 const CHUNKS: &str = "held-chunks.1";
-/// Of the changes in memory: for one table, and for all of an operator.
+/// Of the changes in memory: for one table, and for all of an operator. Copies of spills add up to three times that.
 const TABLE_BYTES_MAX: usize = if cfg!(test) { 8 << 10 } else { 8 << 20 };
 const BYTES_MAX: usize = 64 << 20;
 /// Each snapshot writes its list anew, so a table has only this part of its memory there.
