@@ -681,6 +681,10 @@
 # Port of the gateway; 0 for any.
 #sql-gateway.endpoint.rest.port: 8083
 
+# The folders in which users with the role `sql` may read and write files. `${user}` stands for the user's
+# name. Expects a list `[A, B]` or `A;B` where each is text.
+#sql-gateway.allowed-folders: '[]'
+
 # Number of open sessions (Flink: 1000000).
 #sql-gateway.session.max-num: 200
 
@@ -729,6 +733,10 @@
 
 # File whose first line is that secret, to keep it out of the configuration and command lines.
 #security.token-file:
+
+# Folder with a file for each password that is written as `${secret:NAME}`. Each process reads its own when it
+# opens a connection.
+#security.secrets.dir:
 
 # File of users, their roles and their token hashes, as written by `flott cluster token`. Requires the secret
 # above, with which processes authenticate each other.
@@ -814,8 +822,9 @@
 # lower. Workers keep running in between. Expects a whole number of at least 1.
 #yarn.application-attempts: 2
 
-# Coordinator failures older than this are not counted (Flink: 10 s).
-#yarn.application-attempt-failures-validity-interval: 10 min
+# Coordinator failures older than this are not counted. YARN allows only two attempts unless its administrator
+# raises that.
+#yarn.application-attempt-failures-validity-interval: 10 s
 
 # Memory of the coordinator's container. Expects a memory size of at least 64 mb. Also read:
 # `jobmanager.memory.process.size`.

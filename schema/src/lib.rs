@@ -24,7 +24,11 @@ pub mod key_group;
 pub mod metric_names;
 pub mod nearest;
 pub mod plan;
+#[doc(hidden)]
+pub mod row_samples;
 pub mod samples;
+#[doc(hidden)]
+pub mod secrets;
 pub mod security;
 pub mod snapshot;
 pub mod stable_hash;
@@ -41,4 +45,4 @@ pub use error::{Context, Error, ErrorCode, ErrorKind, Result};
 
 /// The version that coordinators and workers report. The revision after the `+` grows when the coordinators' log gets new
 /// kinds of events, which a leader writes only once all members can read them.
-pub const CLUSTER_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+r2");
+pub const CLUSTER_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+r3");

@@ -132,6 +132,33 @@ pub fn is_base_url(url: &str) -> bool {
     is_http && !host.is_empty() && has_valid_port && !url.contains(['?', '#', '@'])
 }
 
+/// The header `Authorization`, made for each request from a password that may be rotated.
+#[doc(hidden)]
+pub struct Login {
+    secret: String,
+    spell: Box<dyn Fn(&str) -> String + Send + Sync>,
+}
+
+impl Login {
+    pub fn new(secret: &str, spell: impl Fn(&str) -> String + Send + Sync + 'static) -> Self {
+        Login { secret: secret.into(), spell: Box::new(spell) }
+    }
+
+    pub fn basic(user: &str, password: &str) -> Self {
+        let user = user.to_string();
+        Login::new(password, move |password| basic_auth(&user, password))
+    }
+
+    /// [`Http::error`] gives the error back.
+    pub fn header(&self) -> Result<HeaderValue, ureq::Error> {
+        let header = flott_schema::secrets::resolve(&self.secret).and_then(|secret| {
+            secret_header(&(self.spell)(&secret))
+                .ok_or_else(|| Error::configuration("the key has characters that no HTTP header can hold"))
+        });
+        header.map_err(|error| ureq::Error::Other(Box::new(NoConnection(error))))
+    }
+}
+
 /// The value of `Authorization` for a user and a password.
 pub fn basic_auth(user: &str, password: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))

@@ -179,6 +179,7 @@ fn own_keys_name_a_role_or_the_token_and_all_others_are_flinks() {
         let schedule = [options::SAVEPOINT_INTERVAL.key(), options::SAVEPOINTS_RETAINED.key()];
         let own = ["coordinator.", "worker.", "security.token", "pipeline.job-id", "sql-gateway.query."]
             .iter()
+            .chain(&["security.secrets.", "sql-gateway.allowed-folders"])
             .chain(&schedule)
             .any(|prefix| option.key().starts_with(prefix));
         // Also a Flink key, except that Flink users choose the name of a reporter or endpoint.

@@ -225,7 +225,9 @@ impl Client {
     fn post(&self, url: &str, body: &[u8], is_gzip: bool) -> Result<Result<BodyReader<'static>, Fault>> {
         let mut request = Request::post(url);
         if let Some(authorization) = &self.server.authorization {
-            request = request.header(header::AUTHORIZATION, authorization);
+            let login =
+                authorization.header().map_err(|error| self.server.http.error(self.server.place(), error))?;
+            request = request.header(header::AUTHORIZATION, login);
         }
         if is_gzip {
             request = request.header(header::CONTENT_ENCODING, "gzip");

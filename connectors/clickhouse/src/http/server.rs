@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flott_connector_base::http::{Http, basic_auth, is_base_url, secret_header};
+use flott_connector_base::http::{Http, Login, is_base_url};
 use flott_connector_base::net::TlsMode;
 use flott_connector_base::options::Options;
 use flott_schema::{Error, Result};
 use flott_types::ZoneId;
 use percent_encoding::percent_decode_str;
-use ureq::http::HeaderValue;
 
 pub struct Server {
     /// At least one, such as `http://host:8123`.
     pub(super) urls: Vec<String>,
-    pub(super) authorization: Option<HeaderValue>,
+    pub(super) authorization: Option<Login>,
     pub(super) http: Http,
     /// The user's parameters. Those that the server has as settings are sent.
     pub(super) parameters: BTreeMap<String, String>,
@@ -62,12 +61,12 @@ impl Server {
         let user = given("username").or(take("user"));
         let password = given("password").or(take("password"));
         let login = (user.is_some() || password.is_some()).then(|| {
-            basic_auth(user.as_deref().unwrap_or("default"), password.as_deref().unwrap_or_default())
+            Login::basic(user.as_deref().unwrap_or("default"), password.as_deref().unwrap_or_default())
         });
         let database = given("database-name").or(take("database")).or(url.database);
         Ok(Server {
             urls,
-            authorization: login.as_deref().and_then(secret_header),
+            authorization: login,
             http,
             parameters,
             zone: options.parsed("time-zone", "a zone such as 'Asia/Shanghai'", |zone| zone.parse().ok())?,

@@ -110,7 +110,7 @@ impl Client {
         let mut head =
             ureq::http::Request::builder().method(&request.method).uri(format!("{url}{}", request.path));
         if let Some(authorization) = &self.cluster.authorization {
-            head = head.header(header::AUTHORIZATION, authorization);
+            head = head.header(header::AUTHORIZATION, authorization.header()?);
         }
         if let Some(id) = &self.opaque_id {
             head = head.header(OPAQUE_ID, id);

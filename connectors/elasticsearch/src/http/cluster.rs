@@ -4,17 +4,16 @@ use std::sync::atomic::AtomicUsize;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use flott_connector_base::http::{Http, basic_auth, is_base_url, secret_header};
+use flott_connector_base::http::{Http, Login, is_base_url, secret_header};
 use flott_connector_base::options::Options;
 use flott_schema::{Error, Result};
-use ureq::http::HeaderValue;
 
 pub struct Cluster {
     /// With the path prefix, and without a final slash. At least one.
     pub(super) urls: Vec<String>,
     /// Counts clients, so that they begin at different hosts.
     pub(super) clients: AtomicUsize,
-    pub(super) authorization: Option<HeaderValue>,
+    pub(super) authorization: Option<Login>,
     pub(super) http: Http,
 }
 
@@ -50,16 +49,18 @@ fn urls(options: &Options<'_>) -> Result<Vec<String>> {
     urls.ok_or_else(|| options.invalid("hosts", "URLs such as 'http://es:9200', separated by ';'"))
 }
 
-fn authorization(options: &Options<'_>) -> Result<Option<HeaderValue>> {
+fn authorization(options: &Options<'_>) -> Result<Option<Login>> {
     // Templates leave these empty for servers without users.
     let set = |key| options.text(key).filter(|value| !value.trim().is_empty());
-    let header = match (set("username"), set("password"), set("api-key")) {
-        (Some(_), _, Some(_)) => return Err(Error::configuration("set 'username' or 'api-key', not both")),
-        (Some(_), None, None) => return Err(options.missing("password")),
-        (Some(user), Some(password), None) => basic_auth(user, password),
-        (None, _, Some(key)) if key.contains(':') => format!("ApiKey {}", STANDARD.encode(key)),
-        (None, _, Some(key)) => format!("ApiKey {}", key.trim()),
-        (None, _, None) => return Ok(None),
+    let spell = |key: &str| {
+        format!("ApiKey {}", if key.contains(':') { STANDARD.encode(key) } else { key.trim().into() })
     };
-    secret_header(&header).map(Some).ok_or_else(|| options.invalid("api-key", "Base64, or 'id:key'"))
+    match (set("username"), set("password"), set("api-key")) {
+        (Some(_), _, Some(_)) => Err(Error::configuration("set 'username' or 'api-key', not both")),
+        (Some(_), None, None) => Err(options.missing("password")),
+        (Some(user), Some(password), None) => Ok(Some(Login::basic(user, password))),
+        (None, _, Some(key)) if secret_header(&spell(key)).is_some() => Ok(Some(Login::new(key, spell))),
+        (None, _, Some(_)) => Err(options.invalid("api-key", "Base64, or 'id:key'")),
+        (None, _, None) => Ok(None),
+    }
 }

@@ -45,6 +45,8 @@ pub(super) struct Pool {
     /// `None` only while it is dropped.
     pub client: Option<Client>,
     pub runtime: Runtime,
+    /// The driver logs in with it for as long as the pool lasts.
+    password: Option<String>,
 }
 
 impl Drop for Pool {
@@ -101,12 +103,17 @@ impl Server {
 
     pub(super) fn pool(&self, stop: &Stop) -> Result<Arc<Pool>> {
         let mut shared = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(pool) = shared.upgrade() {
+        let mut uri = self.uri.clone();
+        if let Some(password) = uri.credential.as_mut().and_then(|login| login.password.as_mut()) {
+            *password = flott_schema::secrets::resolve(password)?.into_owned();
+        }
+        let password = uri.credential.as_ref().and_then(|login| login.password.clone());
+        if let Some(pool) = shared.upgrade().filter(|pool| pool.password == password) {
             return Ok(pool);
         }
         let (runtime, place) = (Runtime::shared()?, format!("MongoDB at {}", self.hosts));
         let open = std::pin::pin!(async {
-            let mut options = ClientOptions::parse(self.uri.clone()).await?;
+            let mut options = ClientOptions::parse(uri).await?;
             options.server_selection_timeout.get_or_insert(SELECTION_TIMEOUT);
             options.app_name = Some(self.app_name().into());
             // Each thread has one command in flight, and must not wait for those of others.
@@ -121,7 +128,7 @@ impl Server {
             }
             _ => Fault::of(&error, &place).into(),
         })?;
-        let pool = Arc::new(Pool { client: Some(client), runtime });
+        let pool = Arc::new(Pool { client: Some(client), runtime, password });
         *shared = Arc::downgrade(&pool);
         Ok(pool)
     }

@@ -60,10 +60,12 @@ pub fn log_in(host: &str, port: u16, settings: &Settings) -> Result<Connection> 
         return Err(Error::configuration(format!("{} does not offer TLS", connection.server))
             .with_remedy("give the server a certificate, or connect without TLS"));
     }
+    let password = flott_schema::secrets::resolve(&settings.password)?;
     // The server asks for another plugin if the user has one.
     let plugin = greeting.auth_plugin().filter(|plugin| *plugin == AuthPlugin::CachingSha2Password);
     let mut login = Login {
         settings,
+        password: &password,
         plugin: plugin.map_or(AuthPlugin::MysqlNativePassword, AuthPlugin::into_owned),
         nonce: nonce(&greeting.nonce()),
         is_encrypted: connection.socket.is_encrypted(),
@@ -111,6 +113,7 @@ fn nonce(bytes: &[u8]) -> Nonce {
 
 struct Login<'a> {
     settings: &'a Settings,
+    password: &'a str,
     plugin: AuthPlugin<'static>,
     nonce: Nonce,
     is_encrypted: bool,
@@ -119,7 +122,7 @@ struct Login<'a> {
 impl Login<'_> {
     /// What the plugin says first.
     fn first(&self) -> Result<Vec<u8>> {
-        let password = self.settings.password.as_bytes();
+        let password = self.password.as_bytes();
         match self.plugin {
             AuthPlugin::MysqlNativePassword => {
                 Ok(scramble_native(&self.nonce, password).map_or(Vec::new(), Vec::from))
@@ -169,7 +172,7 @@ impl Login<'_> {
     /// The password itself, or the request for the key that it needs.
     fn whole_password(&self, key_request: u8) -> Result<Vec<u8>> {
         match &self.settings.server_key {
-            _ if self.is_encrypted => Ok([self.settings.password.as_bytes(), &[0]].concat()),
+            _ if self.is_encrypted => Ok([self.password.as_bytes(), &[0]].concat()),
             Some(path) => self.encrypted(&std::fs::read(path).map_err(|error| {
                 Error::configuration(format!("cannot read the server's key '{}': {error}", path.display()))
             })?),
@@ -180,7 +183,7 @@ impl Login<'_> {
     }
 
     fn encrypted(&self, key: &[u8]) -> Result<Vec<u8>> {
-        let password = self.settings.password.bytes().chain([0]);
+        let password = self.password.bytes().chain([0]);
         let masked: Vec<u8> =
             password.zip(self.nonce.iter().cycle()).map(|(byte, mask)| byte ^ mask).collect();
         let encrypted = Rsa::public_key_from_pem(key).and_then(|key| {
@@ -210,7 +213,7 @@ mod tests {
                 nonce(&greeting.nonce());
             }
             let settings = Settings::new("host", 1, "user", "secret");
-            let mut login = Login { settings: &settings, plugin: AuthPlugin::CachingSha2Password, nonce: [7; 20], is_encrypted: false };
+            let mut login = Login { settings: &settings, password: &settings.password, plugin: AuthPlugin::CachingSha2Password, nonce: [7; 20], is_encrypted: false };
             let answer = login.answer(&[&[[1, 2, 0xfe][usize::from(first)]], &rest[..]].concat());
             prop_assert!(!answer.ok().flatten().is_some_and(|answer| answer.starts_with(b"secret")));
         }

@@ -83,9 +83,10 @@ impl Connection {
 
     fn authenticate(&mut self, settings: &Settings) -> Result<()> {
         let server = self.server().to_string();
+        let given = settings.password.as_deref().map(flott_schema::secrets::resolve).transpose()?;
         let password = || {
             let missing = || format!("{server} wants a password for '{}'; set 'password'", settings.user);
-            settings.password.as_deref().map(str::as_bytes).ok_or_else(|| Error::configuration(missing()))
+            given.as_deref().map(str::as_bytes).ok_or_else(|| Error::configuration(missing()))
         };
         let unproven = |error: io::Error| {
             Error::configuration(format!("{server} fails its part of SCRAM: {error}"))

@@ -73,8 +73,8 @@ pub fn log_in(server: &Server, address: &Address, login: &Login) -> Result<Conne
     if login.user.is_none() && login.password.is_none() {
         return Ok(connection);
     }
-    let password = login.password.as_deref().unwrap_or_default();
-    let answer = exchange(&mut connection, cmd("AUTH").arg(&login.user).arg(password));
+    let password = flott_schema::secrets::resolve(login.password.as_deref().unwrap_or_default())?;
+    let answer = exchange(&mut connection, cmd("AUTH").arg(&login.user).arg(&*password));
     let Value::ServerError(error) = answer.map_err(|error| lost(address, &error))? else {
         return Ok(connection);
     };

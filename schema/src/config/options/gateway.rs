@@ -17,6 +17,9 @@ options! {
     /// Port of the gateway; 0 for any.
     SQL_GATEWAY_PORT: u16 = "sql-gateway.endpoint.rest.port", default("8083");
 
+    /// The folders in which users with the role `sql` may read and write files. `${user}` stands for the user's name.
+    SQL_GATEWAY_FOLDERS: Vec<String> = "sql-gateway.allowed-folders", default("[]");
+
     /// Number of open sessions (Flink: 1000000).
     SQL_GATEWAY_SESSIONS_MAX: u32 = "sql-gateway.session.max-num", default("200");
 

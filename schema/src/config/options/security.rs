@@ -13,6 +13,10 @@ options! {
     /// File whose first line is that secret, to keep it out of the configuration and command lines.
     SECURITY_TOKEN_FILE: Option<String> = "security.token-file";
 
+    /// Folder with a file for each password that is written as `${secret:NAME}`. Each process reads its own when it
+    /// opens a connection.
+    SECURITY_SECRETS_DIR: Option<String> = "security.secrets.dir";
+
     /// File of users, their roles and their token hashes, as written by `flott cluster token`. Requires the
     /// secret above, with which processes authenticate each other.
     COORDINATOR_USERS_FILE: Option<String> = "coordinator.users-file";

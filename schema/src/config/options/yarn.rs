@@ -41,8 +41,8 @@ options! {
     /// be lower. Workers keep running in between.
     YARN_ATTEMPTS: u32 = "yarn.application-attempts", default("2"), check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// Coordinator failures older than this are not counted (Flink: 10 s).
-    YARN_ATTEMPT_FAILURES_INTERVAL: Duration = "yarn.application-attempt-failures-validity-interval", default("10 min");
+    /// Coordinator failures older than this are not counted. YARN allows only two attempts unless its administrator raises that.
+    YARN_ATTEMPT_FAILURES_INTERVAL: Duration = "yarn.application-attempt-failures-validity-interval", default("10 s");
 
     /// Memory of the coordinator's container.
     COORDINATOR_MEMORY: MemorySize = "coordinator.memory", default("1 gb"), also(&["jobmanager.memory.process.size"]),

@@ -15,7 +15,7 @@ use openssl::x509::X509VerifyResult;
 
 use flott_hadoop::kerberos::{self, Protection, Sasl};
 use flott_net::ssl;
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorKind, Result, secrets};
 
 use super::tls;
 use super::tokens::Tokens;
@@ -148,7 +148,7 @@ impl Login {
     ) -> Result<()> {
         match self {
             Login::Password(Password { mechanism, user, password }) if mechanism == "PLAIN" => {
-                say(format!("\0{user}\0{password}").into_bytes()).map(drop)
+                say(format!("\0{user}\0{}", secrets::resolve(password)?).into_bytes()).map(drop)
             }
             Login::Password(password) => password.scram(say),
             Login::Kerberos(login, service) => {
@@ -199,7 +199,7 @@ impl Password {
             return Err(Error::configuration("the broker does not follow SCRAM"));
         }
         let mut salted = vec![0; digest.size()];
-        pbkdf2_hmac(self.password.as_bytes(), &salt, rounds, digest, &mut salted)?;
+        pbkdf2_hmac(secrets::resolve(&self.password)?.as_bytes(), &salt, rounds, digest, &mut salted)?;
         let sign = |key: &[u8], text: &[u8]| -> Result<Vec<u8>> {
             Ok(Signer::new(digest, &*PKey::hmac(key)?)?.sign_oneshot_to_vec(text)?)
         };
