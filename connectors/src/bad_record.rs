@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use flott_dataflow::context::{OperatorMetrics, count};
+use flott_dataflow::dead_letters::{self, Letter, TABLE_PATH};
 use flott_schema::encoding::hex;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 
@@ -32,6 +33,10 @@ impl OnBadRecord {
     /// Rejects an unwritable dead-letter file.
     pub fn check(&self) -> Result<()> {
         let OnBadRecord::DeadLetter(path) = self else { return Ok(()) };
+        if path.to_string_lossy().contains("://") {
+            return Err(Error::configuration(format!("dead-letter file '{}' is not local", path.display()))
+                .with_remedy("in SQL, SET 'table.exec.dead-letter.table' to a table of any connector"));
+        }
         if path.is_dir() {
             return Err(Error::configuration(format!("dead-letter file '{}' is a folder", path.display()))
                 .with_remedy("specify a file in it"));
@@ -66,13 +71,16 @@ pub struct Place<'a> {
 impl Place<'_> {
     /// An error about the record at this location.
     pub fn error(&self, what: &str) -> Error {
-        let place = match (self.line, self.offset) {
+        Error::bad_input(what).with_code(ErrorCode::BadRecord).about(self.origin).at(self.text())
+    }
+
+    fn text(&self) -> String {
+        match (self.line, self.offset) {
             (Some(line), Some(offset)) => format!("{}: line {line} (byte {offset})", self.origin),
             (Some(line), None) => format!("{}: line {line}", self.origin),
             (None, Some(offset)) => format!("{}: byte {offset}", self.origin),
             (None, None) => self.origin.to_string(),
-        };
-        Error::bad_input(what).with_code(ErrorCode::BadRecord).about(self.origin).at(place)
+        }
     }
 }
 
@@ -127,6 +135,11 @@ impl BadRecords {
         match self.policy {
             OnBadRecord::Fail => return Err(place.error(&format!("{}: {}", why.0, excerpt(raw)))),
             OnBadRecord::SkipAndCount => {}
+            OnBadRecord::DeadLetter(ref path) if path == Path::new(TABLE_PATH) => {
+                let data = std::str::from_utf8(raw).map_or_else(|_| format!("x'{}'", hex(raw)), String::from);
+                let letter = Letter { place: place.text(), reason: why.0.clone(), data, ..Letter::default() };
+                dead_letters::send(&self.metrics, letter)?;
+            }
             OnBadRecord::DeadLetter(_) => {
                 let text = String::from_utf8_lossy(raw);
                 let hex = matches!(text, std::borrow::Cow::Owned(_)).then(|| hex(raw));
@@ -154,7 +167,9 @@ impl BadRecords {
 
     #[cold]
     fn write_out(&mut self) -> Result<()> {
-        if let OnBadRecord::DeadLetter(path) = &self.policy {
+        if let OnBadRecord::DeadLetter(path) = &self.policy
+            && !self.lines.is_empty()
+        {
             let failed = |error| {
                 Error::io(format!("dead-letter file '{}'", path.display()), error).with_kind(ErrorKind::Io)
             };

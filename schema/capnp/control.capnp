@@ -158,6 +158,8 @@ interface Worker {
   listThreads @4 () -> (threads :List(ThreadInfo));
   sampleStacks @5 (job :Common.Id, tasks :List(Common.AttemptId)) -> (stacks :List(SampledStack));
   fetchResult @6 (job :Common.Id, token :UInt64) -> (piece :ResultPiece);
+  sampleRows @7 (job :Common.Id, request :Text) -> (sample :Text);
+  # Both are JSON, which the worker passes on. Older workers lack it.
 }
 
 struct ResultPiece {
@@ -333,6 +335,7 @@ interface Executor {
   order @0 (order :Order) -> ();
   sampleStacks @1 (tasks :List(Common.AttemptId)) -> (stacks :List(SampledStack));
   fetchResult @2 (token :UInt64) -> (piece :ResultPiece);
+  sampleRows @3 (request :Text) -> (sample :Text);
 }
 
 interface ExecutorSession {

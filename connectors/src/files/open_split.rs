@@ -2,6 +2,7 @@
 
 use encoding_rs::Encoding;
 
+use flott_dataflow::origins::Origins;
 use flott_schema::{Error, Result};
 
 use super::compression::Compression;
@@ -201,13 +202,16 @@ impl OpenSplit {
         &mut self,
         decoder: &mut D,
         bad: &mut BadRecords,
-        records: &mut Vec<D::Record>,
+        (records, origins): (&mut Vec<D::Record>, &mut Origins),
         max: usize,
         line_budget: &mut usize,
     ) -> Result<Progress> {
         if self.lines.offset() < self.skip_to && self.skip(line_budget)? == Progress::More {
             return Ok(Progress::More);
         }
+        // Lines are counted from the beginning of the split.
+        let has_lines = self.split.start == 0;
+        origins.begin(format!("{}: {}", self.lines.name(), if has_lines { "line" } else { "byte" }));
         while records.len() < max && *line_budget > 0 {
             *line_budget -= 1;
             if self.record.offset >= self.end {
@@ -234,7 +238,10 @@ impl OpenSplit {
                 },
             };
             match decoded {
-                Ok(Decoded::Record(record)) => records.push(record),
+                Ok(Decoded::Record(record)) => {
+                    records.push(record);
+                    origins.push(if has_lines { self.record.lines + 1 } else { self.record.offset });
+                }
                 Ok(Decoded::Nothing) => {}
                 Ok(Decoded::Incomplete) => {
                     self.unfinished.extend_from_slice(line.bytes);

@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use encoding_rs::Encoding;
 
 use flott_dataflow::batch::Batch;
+use flott_dataflow::origins::Origins;
 use flott_dataflow::source::{ReadBatch, SourceReader};
 use flott_schema::Result;
 
@@ -47,7 +48,7 @@ impl<D: LineDecoder> FileReader<D> {
         &mut self.decoder
     }
 
-    fn fill(&mut self, records: &mut Vec<D::Record>, max: usize) -> Result<()> {
+    fn fill(&mut self, records: &mut Vec<D::Record>, origins: &mut Origins, max: usize) -> Result<()> {
         let mut line_budget = max.saturating_mul(LINES_PER_RECORD).max(1);
         let mut opens = OPENS_PER_CALL;
         loop {
@@ -61,7 +62,7 @@ impl<D: LineDecoder> FileReader<D> {
                     self.current.insert(open)
                 }
             };
-            match open.fill(&mut self.decoder, &mut self.bad, records, max, &mut line_budget)? {
+            match open.fill(&mut self.decoder, &mut self.bad, (records, origins), max, &mut line_budget)? {
                 Progress::More => return Ok(()),
                 Progress::Ended => self.current = None,
             }
@@ -83,10 +84,12 @@ impl<D: LineDecoder> SourceReader for FileReader<D> {
             return Ok(Poll::Ready(None));
         }
         let mut records = Vec::with_capacity(max_records);
-        let filled = self.fill(&mut records, max_records);
+        let mut origins = Origins::default();
+        let filled = self.fill(&mut records, &mut origins, max_records);
         self.bad.flush()?;
         filled?;
         if !records.is_empty() {
+            origins.publish();
             return Ok(Poll::Ready(Some(Batch::of(records))));
         }
         if self.current.is_none() && self.waiting.is_empty() {

@@ -14,6 +14,8 @@ pub mod columnar;
 pub mod context;
 #[doc(hidden)]
 pub mod cut;
+#[doc(hidden)]
+pub mod dead_letters;
 pub mod declared;
 mod deserializers;
 pub mod element;
@@ -27,6 +29,8 @@ pub mod memory;
 pub mod notices;
 pub mod operator;
 pub mod operators;
+#[doc(hidden)]
+pub mod origins;
 pub mod program;
 mod serializers;
 pub mod sink;

@@ -19,6 +19,7 @@ use flott_schema::{Error, Result};
 use self::chains::{NodePlan, connect, operator_specs, vertex_heads, vertices};
 use crate::batch::{Batch, BatchDecoder, DataBatch};
 use crate::context::{OperatorContext, OperatorMetrics, Settings, TaskContext};
+use crate::dead_letters::{self, Tap};
 use crate::exchange::{ChannelWriter, OutputFactory};
 use crate::operator::{Collector, SideOutputs};
 use crate::sink::CommitSettings;
@@ -48,6 +49,12 @@ pub trait NodeFactory: Send + Sync {
     }
     /// For sinks: see [`Sink::is_in_memory`](crate::sink::Sink::is_in_memory).
     fn is_in_memory(&self) -> bool {
+        false
+    }
+
+    /// Whether it serves the side output of [`dead_letters`].
+    #[doc(hidden)]
+    fn sends_dead_letters(&self) -> bool {
         false
     }
     /// Registers the operator's states with `ctx` as opening it would, with no other effect. Sources and
@@ -88,18 +95,24 @@ impl NodeOutputs {
         Ok(NodeOutputs { main: vec![stage(join_stages(self.main)?)], sides: self.sides })
     }
 
+    /// Takes the side output for dead letters, if it has a consumer.
+    pub(crate) fn tap(&mut self, ctx: &OperatorContext) -> Result<Option<Tap>> {
+        let side = self.sides.extract_if(.., |(tag, ..)| &**tag == dead_letters::TAG).next();
+        side.map(|(_, _, stages)| Ok(Tap::new(ctx, join_stages(stages)?))).transpose()
+    }
+
     /// The stage that consumes the main output.
     pub fn next<B: DataBatch>(self) -> Result<Box<dyn Stage<B>>> {
         join_stages(self.main)
     }
 
     /// A collector over all outputs.
-    pub fn collector<T: crate::batch::Record>(self, ctx: &OperatorContext) -> Result<Collector<T>> {
-        let mut sides = SideOutputs::default();
+    pub fn collector<T: crate::batch::Record>(mut self, ctx: &OperatorContext) -> Result<Collector<T>> {
+        let (mut sides, tap) = (SideOutputs::default(), self.tap(ctx)?);
         for (tag, add, stages) in self.sides {
             add(&mut sides, ctx, tag, stages)?;
         }
-        Ok(Collector::new(ctx.clone(), join_stages::<Batch<T>>(self.main)?, sides))
+        Ok(Collector::new(ctx.clone(), Tap::around(tap, join_stages::<Batch<T>>(self.main)?), sides))
     }
 }
 

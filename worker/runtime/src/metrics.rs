@@ -179,7 +179,15 @@ impl TaskMetrics {
             pending_records: u64::try_from(metrics.pending_records.0.load(Ordering::Relaxed)).ok(),
             counters: self.counters.of(&spec.uid),
         });
-        let watermark_ms = self.input_watermark_ms.0.load(Ordering::Relaxed);
+        let watermark_ms = match self.traffic.queues.get() {
+            Some(_) => self.input_watermark_ms.0.load(Ordering::Relaxed),
+            // A source has no input, so its own counts.
+            None => self
+                .operators
+                .iter()
+                .map(|(_, metrics)| metrics.watermark_ms.0.load(Ordering::Relaxed))
+                .fold(self.input_watermark_ms.0.load(Ordering::Relaxed), i64::max),
+        };
         TaskStats {
             job,
             attempt: self.attempt,

@@ -13,6 +13,7 @@ pub mod environment;
 pub mod incoming;
 pub mod result;
 #[cfg(target_os = "linux")]
+mod rows;
 mod run;
 #[cfg(target_os = "linux")]
 mod session;

@@ -157,6 +157,16 @@ impl executor::Server for Orders {
         fields::write_list("stacks", &stacks, |length| results.get().init_stacks(length)).map_err(failed)
     }
 
+    async fn sample_rows(
+        self: Rc<Self>,
+        params: executor::SampleRowsParams,
+        mut results: executor::SampleRowsResults,
+    ) -> capnp::Result<()> {
+        let sample = super::rows::sample(params.get()?.get_request()?.to_str()?).await;
+        results.get().set_sample(sample.map_err(|error| capnp::Error::failed(error.to_string()))?);
+        Ok(())
+    }
+
     async fn fetch_result(
         self: Rc<Self>,
         params: executor::FetchResultParams,

@@ -133,6 +133,20 @@ impl worker::Server for Answers {
         write_list("stacks", &stacks, |length| results.get().init_stacks(length)).map_err(failed)
     }
 
+    // It mostly waits, so it takes no room from other questions. An operator limits its watchers.
+    async fn sample_rows(
+        self: Rc<Self>,
+        params: worker::SampleRowsParams,
+        mut results: worker::SampleRowsResults,
+    ) -> capnp::Result<()> {
+        let form = params.get()?;
+        let job = required("job", form.has_job(), form.get_job()).map_err(failed)?;
+        let request = text("request", form.get_request()).map_err(failed)?;
+        let sample = self.shared.side.sample_rows(job, request).await.map_err(failed)?;
+        results.get().set_sample(sample);
+        Ok(())
+    }
+
     async fn fetch_result(
         self: Rc<Self>,
         params: worker::FetchResultParams,

@@ -46,6 +46,12 @@ pub trait WorkerSide: Send + Sync + 'static {
         Box::pin(async { Ok(Vec::new()) })
     }
 
+    /// Watches an operator's rows. Takes and returns JSON. The future must not block.
+    fn sample_rows(&self, job: JobId, request: String) -> BoxFuture<'static, Result<String>> {
+        let _ = (job, request);
+        Box::pin(async { Err(Error::internal("this worker shows no rows")) })
+    }
+
     /// The piece at `token` of a job's result. The future must not block.
     fn fetch_result(&self, job: JobId, token: u64) -> BoxFuture<'static, Result<ResultPiece>> {
         let _ = (job, token);

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use flott_schema::job::ProgramRef;
-use flott_schema::variables;
+use flott_schema::{secrets, variables};
 use tempfile::TempPath;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
@@ -97,6 +97,7 @@ pub async fn spawn(start: Start<'_>) -> Result<Running> {
     }
     let configuration = configure(&mut command, &start)?;
     command.envs(start.variables.iter().copied());
+    command.envs(secrets::folder().map(|folder| (secrets::VARIABLE, folder)));
     let (name, value) = TAKE_NO_MEMORY_AHEAD;
     if start.limit.data_bytes().is_some() && std::env::var_os(name).is_none() {
         command.env(name, value);

@@ -1,4 +1,4 @@
-//! Queries of the worker and its executors: thread dumps, stack samples and pieces of results.
+//! Queries of the worker and its executors: thread dumps, samples of stacks and rows, and pieces of results.
 
 use std::rc::Rc;
 
@@ -26,6 +26,7 @@ pub(super) fn threads(statistics: &Statistics) -> Vec<ThreadInfo> {
 /// A request to the executor of a job.
 pub(super) enum Question {
     Stacks(JobId, Vec<AttemptId>, oneshot::Sender<Result<Vec<SampledStack>>>),
+    Rows(JobId, String, oneshot::Sender<Result<String>>),
     Piece(JobId, u64, oneshot::Sender<Result<ResultPiece>>),
 }
 
@@ -36,6 +37,7 @@ pub(super) async fn serve(links: Rc<Links>, mut questions: mpsc::Receiver<Questi
         spawn_local(async move {
             match question {
                 Question::Stacks(job, tasks, answer) => reply(answer, sample(&links, job, &tasks)).await,
+                Question::Rows(job, request, answer) => reply(answer, rows(&links, job, &request)).await,
                 Question::Piece(job, token, answer) => reply(answer, fetch(&links, job, token)).await,
             }
         });
@@ -68,4 +70,17 @@ async fn sample(links: &Links, job: JobId, tasks: &[AttemptId]) -> Result<Vec<Sa
         _ => Error::new(ErrorKind::Io, error.extra),
     })?;
     fields::list("stacks", answer.get().map_err(broken)?.get_stacks())
+}
+
+async fn rows(links: &Links, job: JobId, wanted: &str) -> Result<String> {
+    let Some(executor) = links.client_of(job) else { return Ok("{}".into()) };
+    let mut request = executor.sample_rows_request();
+    request.get().set_request(wanted);
+    let answer = request.send().promise.await.map_err(|error| match error.kind {
+        capnp::ErrorKind::Unimplemented => {
+            Error::user("the job runs on a Flott that cannot show rows; upgrade it")
+        }
+        _ => Error::new(ErrorKind::Io, error.extra),
+    })?;
+    fields::text("sample", answer.get().map_err(broken)?.get_sample())
 }

@@ -69,6 +69,10 @@ impl WorkerSide for Side {
         self.ask(|answer| Question::Stacks(job, tasks, answer))
     }
 
+    fn sample_rows(&self, job: JobId, request: String) -> BoxFuture<'static, Result<String>> {
+        self.ask(|answer| Question::Rows(job, request, answer))
+    }
+
     fn fetch_result(&self, job: JobId, token: u64) -> BoxFuture<'static, Result<ResultPiece>> {
         self.ask(|answer| Question::Piece(job, token, answer))
     }

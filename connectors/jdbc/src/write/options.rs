@@ -48,6 +48,12 @@ impl TableWrite {
             table.retry = Retry { max_retries: Some(retries), first_delay, max_delay, ..table.retry };
         }
         let (node, on_bad_row) = (Node::new(info, options, "sink")?, options.on_bad_row("sink")?);
+        // A commit is never repeated, so the letter of a row that it refuses would be lost in a failure.
+        if guarantee != AtLeastOnce
+            && on_bad_row == OnBadRecord::DeadLetter(flott_dataflow::dead_letters::TABLE_PATH.into())
+        {
+            return Err(options.invalid("sink.dead-letter.path", "a file"));
+        }
         Ok(TableWrite { table, key: info.primary_key.clone(), guarantee, on_bad_row, buffering, node })
     }
 }

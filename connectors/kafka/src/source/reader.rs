@@ -10,6 +10,7 @@ use flott_connectors::bad_record::BadRecords;
 use flott_connectors::message::Taken;
 use flott_dataflow::batch::{Batch, NO_TIMESTAMP, Timestamps};
 use flott_dataflow::context::{OperatorContext, count};
+use flott_dataflow::origins::Origins;
 use flott_dataflow::source::{SourceReader, SplitId, SplitRead};
 use flott_schema::{Error, ErrorKind, Result};
 use tracing::warn;
@@ -220,7 +221,8 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         let (topic, partition) = (split.partition.topic.clone(), split.partition.partition);
         let mut batch = Batch::with_capacity(max_records);
         let mut timestamps = Vec::with_capacity(max_records);
-        let mut is_left = true;
+        let (mut is_left, mut origins) = (true, Origins::default());
+        origins.begin(format!("{}, offset", split.partition));
         while batch.records.len() < max_records {
             let next = chunk.next().map_err(|damage| {
                 let what = format!("cannot read {} from offset {}", split.partition, split.next);
@@ -261,11 +263,13 @@ impl<D: KafkaDecoder> KafkaReader<D> {
                 }
                 while timestamps.len() < batch.records.len() {
                     timestamps.push(message.timestamp_ms.unwrap_or(NO_TIMESTAMP));
+                    origins.push(offset as u64);
                 }
                 split.next = offset + 1;
             }
             chunk.advance(behind);
         }
+        origins.publish();
         if let Err(why) = self.decoder.end_batch(&mut batch.records) {
             reject(&mut self.bad, &split.partition, split.next - 1, &why, None)?;
         }

@@ -147,6 +147,20 @@ impl StreamEnv {
         }
     }
 
+    /// The number that the next node gets.
+    #[doc(hidden)]
+    pub fn next_node(&self) -> usize {
+        let shared = self.shared.borrow();
+        shared.gone + shared.builder.nodes.len()
+    }
+
+    /// Whether a node serves the side output of dead letters. The watermarks of a source have none.
+    pub(crate) fn sends_dead_letters(&self, node: usize) -> bool {
+        let shared = self.shared.borrow();
+        let node = node.checked_sub(shared.gone).and_then(|at| shared.builder.nodes.get(at));
+        node.is_some_and(|node| !node.of_source && node.factory.sends_dead_letters())
+    }
+
     /// Records a program error, reported when the job is executed.
     pub(crate) fn add_error(&self, error: Error) {
         self.shared.borrow_mut().builder.errors.push(error);

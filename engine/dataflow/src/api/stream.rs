@@ -40,6 +40,17 @@ impl<T: Record> DataStream<T> {
         Self::of_port(env, node, Port::Main)
     }
 
+    /// What some nodes send to the side output of dead letters, or `None` if none of them can.
+    #[doc(hidden)]
+    pub fn of_dead_letters(env: &StreamEnv, nodes: impl Iterator<Item = usize>) -> Option<Self> {
+        let nodes = nodes.filter(|node| env.sends_dead_letters(*node));
+        let mut sides =
+            nodes.map(|node| Self::of_port(env.clone(), node, Port::side::<T>(crate::dead_letters::TAG)));
+        let mut all = sides.next()?;
+        all.upstreams.extend(sides.flat_map(|side| side.upstreams));
+        Some(all)
+    }
+
     fn of_port(env: StreamEnv, node: usize, port: Port) -> Self {
         let output = Arc::new(PlainOutput::<T>::new(Partitioning::Rebalance));
         let upstream = Upstream { node, port, partitioning: None, output, logical_input: 0 };

@@ -12,6 +12,8 @@ pub(crate) mod operator;
 mod record_batch;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod watch;
 mod wire;
 
 pub use batch::{ChangeBatch, Kinds, ROWS_MAX, RowKind};

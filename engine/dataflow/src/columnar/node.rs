@@ -74,6 +74,10 @@ impl NodeFactory for OverBatches {
         self.inner.check()
     }
 
+    fn sends_dead_letters(&self) -> bool {
+        self.inner.sends_dead_letters()
+    }
+
     fn is_in_memory(&self) -> bool {
         self.inner.is_in_memory()
     }

@@ -173,6 +173,10 @@ pub struct ColumnarFactory<F> {
 impl<Op: ColumnarOperator, F: Fn(&OperatorContext) -> Result<Op> + Send + Sync> NodeFactory
     for ColumnarFactory<F>
 {
+    fn sends_dead_letters(&self) -> bool {
+        true
+    }
+
     fn build(&self, ctx: &OperatorContext, outputs: NodeOutputs) -> Result<Built> {
         let stage = OperatorStage::new(Columnar((self.make)(ctx)?), outputs.collector(ctx)?);
         Ok(match self.inputs {

@@ -6,6 +6,7 @@ use flott_schema::{Error, Result};
 
 use crate::batch::{Batch, BatchDecoder, Record, decoder_of};
 use crate::context::OperatorContext;
+use crate::dead_letters::Tap;
 use crate::function::Prototype;
 use crate::operator::{Operator, OperatorStage};
 use crate::operators::commits;
@@ -39,6 +40,10 @@ where
     Op: Operator<In = I, Out = O> + 'static,
     F: Fn(&OperatorContext) -> Result<Op> + Send + Sync,
 {
+    fn sends_dead_letters(&self) -> bool {
+        true
+    }
+
     fn build(&self, ctx: &OperatorContext, outputs: NodeOutputs) -> Result<Built> {
         let stage = OperatorStage::new((self.make)(ctx)?, outputs.collector::<O>(ctx)?);
         Ok(Built::Stage(StageBox::new::<Batch<I>>(Box::new(stage))))
@@ -64,9 +69,13 @@ impl<S: Source> SourceFactory<S> {
 }
 
 impl<S: Source> NodeFactory for SourceFactory<S> {
-    fn build(&self, ctx: &OperatorContext, outputs: NodeOutputs) -> Result<Built> {
-        let source = self.0.get();
-        let task = SourceTask::new(source.reader(ctx)?, outputs.next()?, ctx.clone());
+    fn sends_dead_letters(&self) -> bool {
+        true
+    }
+
+    fn build(&self, ctx: &OperatorContext, mut outputs: NodeOutputs) -> Result<Built> {
+        let (source, tap) = (self.0.get(), outputs.tap(ctx)?);
+        let task = SourceTask::new(source.reader(ctx)?, Tap::around(tap, outputs.next()?), ctx.clone());
         Ok(Built::Task(Box::new(if source.assigns_splits() { task.assigned() } else { task })))
     }
 
@@ -114,8 +123,12 @@ impl<T: Record, S: Sink<T>> SinkFactory<T, S> {
 }
 
 impl<T: Record, S: Sink<T>> NodeFactory for SinkFactory<T, S> {
-    fn build(&self, ctx: &OperatorContext, outputs: NodeOutputs) -> Result<Built> {
-        let sink = self.sink.get();
+    fn sends_dead_letters(&self) -> bool {
+        true
+    }
+
+    fn build(&self, ctx: &OperatorContext, mut outputs: NodeOutputs) -> Result<Built> {
+        let (sink, tap) = (self.sink.get(), outputs.tap(ctx)?);
         let committer = sink.committer(ctx)?;
         let is_global = sink.global_committer().is_some();
         let make_writer: MakeWriter<S::Writer> = Box::new(move |ctx, restored| match restored.is_empty() {
@@ -126,7 +139,7 @@ impl<T: Record, S: Sink<T>> NodeFactory for SinkFactory<T, S> {
         if is_global {
             stage = stage.with_global_committer(outputs.next()?);
         }
-        Ok(Built::Stage(StageBox::new::<Batch<T>>(Box::new(stage))))
+        Ok(Built::Stage(StageBox::new::<Batch<T>>(Tap::around(tap, Box::new(stage)))))
     }
 
     fn head(&self, stage: StageBox) -> Result<Box<dyn Task>> {

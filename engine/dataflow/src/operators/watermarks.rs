@@ -333,6 +333,8 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
             }
         }
         if let Some(watermark) = self.pending {
+            // It may end its chain, so that no other operator of the task sees it.
+            self.ctx.metrics.watermark_ms.0.store(watermark, std::sync::atomic::Ordering::Relaxed);
             if out.signal(Signal::Watermark(watermark))? == Flow::Again {
                 return Ok(Flow::Again);
             }

@@ -42,7 +42,9 @@ impl NodePlan {
             }
             for upstream in &node.inputs {
                 let source = &nodes[upstream.node];
-                if let (Port::Side(tag, _), true) = (&upstream.port, source.inputs.is_empty()) {
+                if let (Port::Side(tag, _), true) = (&upstream.port, source.inputs.is_empty())
+                    && &**tag != crate::dead_letters::TAG
+                {
                     return Err(Error::graph(format!(
                         "'{}' has no side outputs, but '{}' reads its side output '{tag}'; sources have none",
                         source.name, node.name

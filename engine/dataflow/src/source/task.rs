@@ -253,7 +253,9 @@ where
             Poll::Ready(SplitRead::Batch(split, batch)) => {
                 self.ctx.task.splits.set_current(split);
                 count(&self.ctx.metrics.records_out, batch.len());
-                self.next.push(batch)?;
+                let pushed = self.next.push(batch);
+                crate::origins::forget();
+                pushed?;
                 Poll::Ready(Read::Batch)
             }
             Poll::Ready(SplitRead::SplitEnded(split)) => {
