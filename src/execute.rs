@@ -70,6 +70,7 @@ impl PreparedJob {
         if state_folder::enforce(&mut configuration)? {
             restarts::advise_same_command();
         }
+        flott_schema::secrets::configure(&configuration)?;
         flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let name = configuration.get(&options::PIPELINE_NAME)?.unwrap_or_else(|| name.to_string());
         state_folder::claim(&configuration, &name)?;
@@ -196,6 +197,7 @@ impl Execute for StreamEnv {
 
     fn execute_with(&self, name: &str, options: EmbeddedOptions) -> Result<JobResult> {
         let configuration = process_configuration()?.overlaid_with(self.options().configuration);
+        flott_schema::secrets::configure(&configuration)?;
         flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let program = compile(self, name, &configuration)?;
         match ProcessRole::of_this_process()? {

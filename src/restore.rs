@@ -172,7 +172,7 @@ fn refused(mut reasons: Vec<String>) -> Result<()> {
     reasons.truncate(REFUSALS_MAX);
     let more = if more > 0 { format!("; and {more} more") } else { String::new() };
     Err(Error::bad_input(format!(
-        "the job cannot take over the state: {}{more}. `flott run -s PATH --plan` shows all of it",
+        "the job cannot take over the state: {}{more}. `flott run -s PATH --plan` or `flott upgrade --plan` shows all of it",
         reasons.join("; ")
     ))
     .with_code(ErrorCode::IncompatibleState))

@@ -202,6 +202,23 @@ tests:
         eval_time: 11m
         exp_samples: []
 
+  - name: scheduled savepoints fail, and then work again
+    interval: 1m
+    input_series:
+      - { series: 'flott_coordinator_leader{job="a", instance="c1"}', values: 1x60 }
+      - { series: 'flott_job_scheduled_savepoints_failed{job="a", instance="c1", job_id="1", job_name="pay"}', values: 0 1 2 3 0x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="FlottScheduledSavepointsFail", job_id="1", job_name="pay"}', value: 1 }
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+
   - name: the source lag grows
     interval: 1m
     input_series:

@@ -76,6 +76,17 @@ pub trait AskWorkers: Send + Sync {
         Box::pin(async move { Err(not_connected(worker)) })
     }
 
+    /// Watches the rows of an operator on the worker, for a moment. Takes and returns JSON.
+    fn sample_rows(
+        &self,
+        worker: WorkerId,
+        job: JobId,
+        request: String,
+    ) -> BoxFuture<'static, Result<String>> {
+        let _ = (job, request);
+        Box::pin(async move { Err(not_connected(worker)) })
+    }
+
     /// Fetches the piece at `token` of a job's result, which acknowledges those before it.
     fn fetch_result(
         &self,

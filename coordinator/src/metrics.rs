@@ -92,6 +92,8 @@ pub struct JobNumbers {
     /// Flink's checkpoint metrics.
     pub checkpoints: Vec<(&'static str, i64)>,
     pub pace: Option<CheckpointPace>,
+    /// Scheduled savepoints that have failed in a row.
+    pub savepoints_failed: u64,
     /// Workers that have stopped reporting, each with its number of tasks. Only the leader knows them.
     pub silent: Vec<(String, u32)>,
 }
@@ -110,6 +112,7 @@ impl ClusterNumbers {
                 tasks: job.counts().total().into(),
                 checkpoints: checkpoint_metrics(job.checkpoints()).to_vec(),
                 pace: CheckpointPace::of(job),
+                savepoints_failed: job.checkpoints().failed_scheduled().count() as u64,
                 silent: Vec::new(),
             })
             .collect();
@@ -222,6 +225,7 @@ pub fn render(cluster: &ClusterNumbers, process: &ProcessNumbers, own: Own, task
         );
         describe_gauge!("flott_job_checkpoint_age_seconds", "since the last checkpoint, or the submission");
         describe_gauge!("flott_job_checkpoint_interval_seconds", "expected time between checkpoints");
+        describe_gauge!("flott_job_scheduled_savepoints_failed", "since the last one that completed");
         describe_gauge!("flott_job_silent_tasks", "running tasks on which a worker has stopped reporting");
         for job in
             cluster.failed.iter().filter(|job| own.now_ms.saturating_sub(job.failed_ms) < FAILED_SHOWN_MS)
@@ -239,6 +243,7 @@ pub fn render(cluster: &ClusterNumbers, process: &ProcessNumbers, own: Own, task
             of_job("flink_jobmanager_job_numRestarts", job.restarts);
             of_job("flink_jobmanager_job_numRunningTasks", job.tasks_running);
             of_job("flink_jobmanager_job_numTasks", job.tasks);
+            of_job("flott_job_scheduled_savepoints_failed", job.savepoints_failed);
             for (name, value) in &job.checkpoints {
                 gauge!(format!("flink_jobmanager_job_{name}"), &labels).set(*value as f64);
             }

@@ -34,8 +34,16 @@ pub struct OperatorDescription {
 impl SqlDescription {
     /// `None` for other jobs, and for those of clients that send none.
     pub fn of(job: &JobRecord) -> Option<Self> {
-        let configuration = &job.spec().program.as_ref()?.configuration;
-        let (_, text) = configuration.iter().find(|(key, _)| key == DESCRIPTION_KEY)?;
-        serde_json::from_str(text).ok()
+        serde_json::from_str(job.setting(DESCRIPTION_KEY)?).ok()
     }
+}
+
+/// The `table.*` settings of a SQL job, which travel with its plan.
+pub fn planner_settings(job: &JobRecord) -> Vec<(String, String)> {
+    #[derive(Deserialize)]
+    struct Shipment {
+        settings: Vec<(String, String)>,
+    }
+    let shipment = job.setting(SQL_KEY).and_then(|text| serde_json::from_str::<Shipment>(text).ok());
+    shipment.map(|shipment| shipment.settings).unwrap_or_default()
 }

@@ -84,6 +84,13 @@ groups:
           summary: "{{ $labels.job_name }} has completed no checkpoint for {{ $value | humanizeDuration }}"
           description: Exactly-once sinks commit nothing meanwhile. The dashboard shows the slow tasks, under Checkpoints.
 
+      - alert: FlottScheduledSavepointsFail
+        expr: max by (job_id, job_name) (flott_job_scheduled_savepoints_failed) >= 2
+        labels: { severity: warning }
+        annotations:
+          summary: Scheduled savepoints of {{ $labels.job_name }} fail
+          description: The job goes on, but its newest savepoint grows old. The job's page shows the cause.
+
       - alert: FlottJobFallsBehind
         expr: >-
           sum by (job_id, job_name) (flink_taskmanager_job_task_operator_pendingRecords) > 10000

@@ -89,7 +89,46 @@ struct Event {
       decision @41 :ScalingDecision;
     }
     rollbackRequested @42 :Common.Id;
+    upgradeRequested @43 :Upgrade;
+    upgradeDue @44 :Void;
   }
+}
+
+enum UpgradeStage {
+  stopping @0;
+  cancelling @1;
+  trial @2;
+  rollingBack @3;
+  done @4;
+  rolledBack @5;
+  abandoned @6;
+}
+
+struct Upgrade {
+  job @0 :Common.Id;
+  successor @1 :Common.Id;
+  fallback @2 :Common.Id;
+  spec @3 :Job.JobSpec;
+  # Null: the successor has it now, or will never start.
+  stop @4 :CheckpointRequest;
+  rewinds @5 :Bool;
+  dropsUnclaimed @6 :Bool;
+  trialMs @7 :UInt64;
+  timeoutMs @8 :UInt64;
+  stage @9 :UpgradeStage;
+  sinceMs @10 :UInt64;
+  snapshot @11 :Snapshots.RestoreFrom;
+  # Null: none.
+  reason @12 :Text;
+}
+
+struct Predecessor {
+  job @0 :Common.Id;
+  spec @1 :Job.JobSpec;
+  snapshot @2 :Snapshots.RestoreFrom;
+  # Null: none.
+  superseded @3 :Text;
+  # Null: none.
 }
 
 struct WorkerSize {
@@ -253,6 +292,8 @@ struct Snapshot {
   ignored @10 :Ignored;
   launches @11 :Launches;
   # Null: no worker was ever asked for.
+  upgrades @12 :List(Upgrade);
+  # The oldest first.
 }
 
 struct Launches {
@@ -339,6 +380,11 @@ struct JobRecord {
   bounds @21 :List(VertexBounds);
   decisions @22 :List(ScalingDecision);
   scheduledSavepoints @23 :List(ScheduledSavepoint);
+  predecessor @24 :Predecessor;
+  # Null: none.
+  successor @25 :Common.Id;
+  # Null: none.
+  trialMs @26 :UInt64;
 }
 
 struct ScheduledSavepoint {

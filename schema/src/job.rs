@@ -25,6 +25,48 @@ pub use state::StateSettings;
 #[doc(hidden)]
 pub const SUBMISSION_KEY: &str = "pipeline.global-job-parameters.submission";
 
+/// In the configuration of a submission that replaces a job: an [`UpgradeOrder`] as JSON. Programs of all versions pass
+/// it on.
+#[doc(hidden)]
+pub const UPGRADE_KEY: &str = "pipeline.global-job-parameters.flott-upgrade";
+
+/// In the configuration of a job of `flott apply`: its folder's name and its script's digest. The word `secret` masks
+/// the value, since a script may hold passwords.
+#[doc(hidden)]
+pub const APPLIED_KEY: &str = "pipeline.global-job-parameters.applied-with-secrets";
+
+/// Set for a program that a rollback starts. What its user once accepted was about another snapshot.
+#[doc(hidden)]
+pub const ROLLBACK_KEY: &str = "pipeline.global-job-parameters.flott-rollback";
+
+/// The user who started a job. The coordinator sets it.
+#[doc(hidden)]
+pub const OWNER_KEY: &str = "pipeline.global-job-parameters.flott-owner";
+
+/// How the cluster is to replace a job.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct UpgradeOrder {
+    /// The id of the job that ends.
+    pub replaces: String,
+    /// Where its savepoint goes.
+    pub savepoint_directory: Option<String>,
+    /// `NATIVE` or `CANONICAL`.
+    pub format_type: Option<String>,
+    /// Whether a vertex whose author has not changed its parallelism keeps what a rescale gave it.
+    pub keeps_parallelism: bool,
+    pub allow_non_restored_state: bool,
+    /// How long the new job must run before it may take a checkpoint.
+    pub trial_ms: u64,
+    /// How long the old job may take to stop, and the new one to complete a checkpoint after its trial.
+    pub timeout_ms: Option<u64>,
+    /// For a rollback: whether the former program gets the state that it had, instead of today's.
+    pub from_savepoint: bool,
+    /// The id of the job that a rollback starts.
+    pub job_id: String,
+}
+
 /// SHA-256 of a stored program; printed as 64 lower-case hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ProgramDigest(pub [u8; 32]);

@@ -90,7 +90,14 @@ fn described(job: &JobOverview) -> String {
 
 /// Suggests the job that the user may have meant.
 fn advice(wanted: &str, text: &str, jobs: &[JobOverview]) -> String {
-    if let Some(job) = jobs.iter().rev().find(|job| job.name == text) {
+    let named = |job: &&JobOverview| job.name == text;
+    let live = Vec::from_iter(
+        jobs.iter().filter(named).filter(|job| !has_ended(&job.state)).take(NAMED_MAX).map(described),
+    );
+    if !live.is_empty() {
+        return format!("by that name there is {}: use its id", live.join(" and "));
+    }
+    if let Some(job) = jobs.iter().filter(named).max_by_key(|job| job.start_time) {
         return format!("by that name there is {}: use its id", described(job));
     }
     // Compare prefixes of equal length; ids are ASCII.

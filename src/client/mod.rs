@@ -21,6 +21,8 @@ mod server_tests;
 pub mod snapshots;
 mod tls;
 mod transport;
+#[doc(hidden)]
+pub mod upgrades;
 mod upload;
 pub mod views;
 

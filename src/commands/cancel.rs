@@ -12,6 +12,8 @@ use crate::client::{Client, ClientError};
 use crate::{Error, ErrorKind, Result};
 
 /// Cancels a job, and waits until it has ended.
+///
+/// Its checkpoints are deleted unless they are set to be retained. `flott stop` keeps its state in a savepoint.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use flott_dataflow::notices::printable;
 
 use super::connection::Connection;
 use super::table::{Table, bytes, counted, duration, time};
@@ -54,6 +55,7 @@ impl Arguments {
         // Older coordinators lack this endpoint.
         let snapshots = client.retained(&id).ok();
         print!("{}", described(&details));
+        print!("{}", suspects(&client.get(&format!("/jobs/{id}/figures")).unwrap_or_default()));
         print!(
             "{}",
             snapshots.map_or_else(String::new, |snapshots| retained(&details, &failures, &snapshots))
@@ -114,6 +116,26 @@ fn described(job: &JobDetails) -> String {
         ]);
     }
     format!("{text}\n{table}")
+}
+
+/// The source that holds the watermark back, and the most frequent keys.
+fn suspects(figures: &serde_json::Value) -> String {
+    let (holder, mut text) = (&figures["watermark-holder"], String::new());
+    if let (Some(name), Some(subtask)) = (holder["name"].as_str(), holder["subtask"].as_u64()) {
+        let own = holder["watermark"]
+            .as_i64()
+            .map_or("has none yet".into(), |at| format!("is at {} UTC", time(at)));
+        let highest = holder["highest"].as_i64().filter(|highest| holder["watermark"] != *highest);
+        let others = highest.map_or_else(String::new, |at| format!("; another is at {} UTC", time(at)));
+        text += &format!("\nthe watermark waits for subtask {subtask} of {name}, which {own}{others}\n");
+    }
+    let share = |key: &serde_json::Value| {
+        format!("{} ({} %)", printable(key["key"].as_str().unwrap_or_default()), key["percent"])
+    };
+    if let Some(keys) = figures["frequent-keys"].as_array() {
+        text += &format!("\nfrequent keys: {}\n", Vec::from_iter(keys.iter().map(share)).join(", "));
+    }
+    text
 }
 
 /// Formats the number of running tasks. Finished tasks do not count as missing.

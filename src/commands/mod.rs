@@ -23,13 +23,16 @@ mod private_file;
 mod process;
 mod program;
 mod rebuild;
+mod replacement;
 mod rescale;
 mod restore_plan;
+mod rollback;
 mod run;
 mod savepoint;
 mod setup;
 mod stop;
 mod table;
+mod tail;
 mod token;
 mod upgrade;
 #[cfg(target_os = "linux")]
@@ -44,6 +47,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use self::coordinator::write_at_once;
 pub use self::operation::result_of;
 pub use self::process::Settings;
+#[doc(hidden)]
+pub use self::{connection::Connection, savepoint::values::Reader as ValueReader, upgrade::ONLY_PLAN};
 use crate::internal::{hide_secrets, known};
 use crate::{Error, ErrorKind};
 
@@ -69,12 +74,14 @@ enum Command {
     List(list::Arguments),
     Info(info::Arguments),
     Logs(logs::Arguments),
+    Tail(tail::Arguments),
     Cancel(cancel::Arguments),
     Stop(stop::Arguments),
     Savepoint(savepoint::Arguments),
     Checkpoint(checkpoint::Arguments),
     Rescale(rescale::Arguments),
     Upgrade(upgrade::Arguments),
+    Rollback(rollback::Arguments),
     Cluster(cluster::Arguments),
     Coordinator(coordinator::Arguments),
     #[cfg(target_os = "linux")]
@@ -126,6 +133,7 @@ pub unsafe fn main_with(others: &[clap::Command], build: Build) -> ExitCode {
         Command::List(_)
             | Command::Info(_)
             | Command::Logs(_)
+            | Command::Tail(_)
             | Command::Cluster(_)
             | Command::Completions(_)
     ) {
@@ -137,6 +145,7 @@ pub unsafe fn main_with(others: &[clap::Command], build: Build) -> ExitCode {
         Command::List(arguments) => arguments.run(),
         Command::Info(arguments) => arguments.run(),
         Command::Logs(arguments) => arguments.run(),
+        Command::Tail(arguments) => arguments.run(),
         Command::Cancel(arguments) => arguments.run(),
         Command::Cluster(arguments) => arguments.run(),
         Command::Coordinator(arguments) => arguments.run(),
@@ -152,6 +161,7 @@ pub unsafe fn main_with(others: &[clap::Command], build: Build) -> ExitCode {
         Command::Checkpoint(arguments) => arguments.run(),
         Command::Rescale(arguments) => arguments.run(),
         Command::Upgrade(arguments) => arguments.run(),
+        Command::Rollback(arguments) => arguments.run(),
     };
     result.unwrap_or_else(|error| {
         eprintln!("flott: {error}");

@@ -51,6 +51,7 @@ impl Settings {
             (None, Ok(limit)) => tracing::info!(limit, "open file limit"),
             (None, Err(_)) => {}
         }
+        flott_schema::secrets::configure(&configuration)?;
         crate::internal::storage::configure(&crate::internal::storage::keys_of(&configuration))?;
         for (_, warning) in ignored_keys(&configuration) {
             tracing::warn!("{warning}");

@@ -1,61 +1,74 @@
-//! `flott upgrade`: replaces a running job through a savepoint, and goes back if its successor does not reach a checkpoint.
+//! `flott upgrade`: checks a new program against a job's state, and has the cluster replace the job by it.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
-use serde_json::{Value, json};
 
 use super::connection::{Connection, length};
-use super::operation::{Wait, result_of, savepoint_folder, with_folder};
+use super::operation::{Wait, result_of, savepoint_folder};
 use super::program::find_program;
+use super::replacement::Replacement;
 use super::savepoint::Format;
-use crate::client::snapshots::Operation;
-use crate::client::views::{VertexDetails, has_ended};
+use crate::client::upgrades::UpgradeBasis;
+use crate::client::views::VertexDetails;
 use crate::client::{Client, ClientError};
 use crate::embedded::new_job_id;
 use crate::schema::config::options;
+use crate::schema::job::{UPGRADE_KEY, UpgradeOrder};
+use crate::schema::snapshot::MANIFEST_FILE;
 use crate::schema::variables;
-use crate::{Error, ErrorCode, ErrorKind, Result};
+use crate::{Error, Result};
 
-/// Replaces a running job by a new program or SQL script, through a savepoint.
+/// Replaces a job by a new program or SQL script, which takes over its state, name, settings and parallelism.
 ///
-/// If the new job is refused, fails or completes no checkpoint in time, the old program goes on from that savepoint, and
-/// the command exits with 1. Either job has a new id. The new one inherits the settings of checkpoints,
-/// state, restarts and scaling; -D overrides them.
+/// The restore is checked first. A healthy job then stops with a snapshot; of a restarting or failed one, the last
+/// checkpoint serves. If the new job fails or completes no checkpoint in time, the old program goes on, and the command
+/// exits with 1. Either job has a new id. -D and SET override inherited settings.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// Parallelism of the new job [default: the highest of the old one]
+    /// Parallelism of the new job [default: each vertex keeps its own]
     #[arg(short, long, value_name = "N")]
     parallelism: Option<u32>,
 
-    /// Directory for the savepoint; overrides the job's execution.checkpointing.savepoint-dir
+    /// Directory for the savepoint; overrides the job's execution.checkpointing.savepoint-dir. Without either, the job
+    /// stops with a checkpoint
     #[arg(long, value_name = "DIR")]
     savepoint_path: Option<String>,
 
-    /// Savepoint format; canonical rewrites all state twice while no job runs
-    #[arg(long, value_enum, default_value_t = Format::Native)]
-    format: Format,
+    /// Savepoint format; canonical rewrites all state twice while no job runs [default: native]
+    #[arg(long, value_enum)]
+    format: Option<Format>,
 
-    /// Drops state that the new job does not claim, instead of going back
+    /// Drops state that the new job does not claim, instead of refusing the upgrade
     #[arg(long)]
     allow_non_restored_state: bool,
 
-    /// How long the new job runs before a checkpoint is triggered, unless it has taken one itself
-    #[arg(long, value_name = "DURATION", default_value = "10 s", value_parser = length)]
+    /// Inherits only the name and the parallelism
+    #[arg(long)]
+    reset_settings: bool,
+
+    /// Dry run: shows what would happen to each state
+    #[arg(long, conflicts_with = "json")]
+    plan: bool,
+
+    /// How long the new job must run without a failure before its first checkpoint. Sinks that commit at checkpoints
+    /// show nothing meanwhile
+    #[arg(long, value_name = "DURATION", default_value = "0 s", value_parser = length)]
     trial: Duration,
 
-    /// How long the new job may take to complete a checkpoint
+    /// How long the old job may take to stop, and the new one to complete a checkpoint after its trial
     #[arg(long, value_name = "DURATION", default_value = "5 min", value_parser = length)]
     timeout: Duration,
 
-    /// Prints the job that runs now, the savepoint, and whether it was rolled back, as JSON
+    /// Prints the job that runs now, its state, the snapshot, and whether it was rolled back, as JSON
     #[arg(long)]
     json: bool,
 
@@ -71,269 +84,185 @@ pub struct Arguments {
 }
 
 const EXAMPLES: &str = "Examples:
+  flott upgrade 3f9a job.sql
+  flott upgrade --plan 3f9a job.sql
   flott upgrade 3f9a target/release/my_job --input /shared/in
   flott upgrade 3f9a --savepoint-path /shared/savepoints job.sql -- -i tables.sql";
 
-/// The keys that a new job inherits begin with one of these. Without them it might commit nothing, or never restart.
-const INHERITED: [&str; 12] = [
-    "coordinator.standby.",
-    "execution.checkpointing.",
-    "coordinator.checkpointing.",
-    "state.",
-    "table.exec.state.",
-    "restart-strategy",
-    "scheduler-mode",
-    "jobmanager.scheduler",
-    "jobmanager.adaptive-scheduler.",
-    "job.autoscaler.",
-    "taskmanager.network.memory.buffer-debloat.",
-    "execution.state-recovery.from-local",
-];
-
-/// For the stop of the old job, and the cancellation of the new one. Giving up there would leave no job running.
-const PATIENCE: Duration = Duration::from_secs(24 * 3_600);
+/// The value of [`UPGRADE_KEY`] with which `flott sql` explains the restore instead of submitting its job.
+pub const ONLY_PLAN: &str = "plan";
 
 impl Arguments {
     /// Upgrades the job, or rolls back.
     pub fn run(self) -> Result<ExitCode> {
         let client = self.connection.client()?;
-        let old = client.find_live_job(&self.job)?.jid;
-        let vertices = client.job(&old).map_err(ClientError::into_error)?.vertices;
-        let kept = [self.size(&vertices), inherited(&client, &old)?].concat();
-        let untouched = |error: Error| error.at(format!("job {old} keeps running"));
-        check_cluster(&client).and_then(|()| self.check_program(&client, &kept)).map_err(untouched)?;
-        self.await_tasks(&client, &old).map_err(untouched)?;
-        let savepoint = self.stop(&client, &old)?;
-        eprintln!("job {old} has stopped with the savepoint {savepoint}");
-
-        let new = new_job_id().to_string();
-        let mut submit = self.command(&client, &kept)?;
-        submit.args(["-d", "-s", &savepoint, "-D", &format!("{}={new}", options::PIPELINE_JOB_ID.key())]);
-        submit.args(self.allow_non_restored_state.then_some("--allow-non-restored-state"));
-        let stranded = |error: Error| {
-            error.at(format!("the upgrade is unfinished; if job {new} has no checkpoint, start either program with -s {savepoint}"))
-        };
-        let failure = self.launch(submit).and_then(|()| self.try_out(&client, &new)).err();
-        let (job, failure) = match failure {
-            Some(failure) if take_back(&client, &new).map_err(stranded)? => {
-                (resubmit(&client, &old, &savepoint).map_err(stranded)?, Some(failure))
-            }
-            // It has a checkpoint after all, and so may have committed output.
-            Some(failure) => {
-                eprintln!("warning: {failure}; it is not rolled back, since it has completed a checkpoint");
-                (new, None)
-            }
-            None => (new, None),
-        };
-        match (self.json, &failure) {
-            (true, _) => println!(
-                "{}",
-                json!({"job": job, "replaces": old, "savepoint": savepoint, "rolled_back": failure.is_some()})
-            ),
-            (false, None) => println!("job {job} replaces job {old}, and has completed a checkpoint"),
-            (false, Some(_)) => println!("rolled back: the old program goes on as job {job}"),
+        let (old, new) = (client.find_job(&self.job)?.jid, new_job_id().to_string());
+        let replacement =
+            Replacement { client: &client, old: &old, new: &new, word: "upgrade", as_json: self.json };
+        match self.submit(&client, &old, &new) {
+            Ok(()) if self.plan => return Ok(ExitCode::SUCCESS),
+            Ok(()) => {}
+            // Only the answer to the submission may have been lost.
+            Err(error) => match replacement.status() {
+                Ok(Some(_)) => {}
+                Ok(None) => return Err(error.at(untouched(&client, &old))),
+                Err(_) => {
+                    return Err(error.with_remedy("`flott list -a` shows whether the upgrade has begun"));
+                }
+            },
         }
-        // As user code, it exits with 1.
-        let failed =
-            |failure: Error| failure.duplicate().with_kind(ErrorKind::UserCode).with_code(failure.code());
-        failure.map_or(Ok(ExitCode::SUCCESS), |failure| Err(failed(failure).at("the upgrade failed")))
+        replacement.follow("")
     }
 
-    /// The flags that give the new job the old one's parallelism and key groups.
-    fn size(&self, vertices: &[VertexDetails]) -> Vec<String> {
-        let parallelism =
-            self.parallelism.or(vertices.iter().map(|vertex| vertex.parallelism).max()).unwrap_or(1);
-        let mut flags = vec![format!("--parallelism={parallelism}")];
+    fn submit(&self, client: &Client, old: &str, new: &str) -> Result<()> {
+        let basis = self.basis(client, old)?;
+        let vertices = client.job(old).map_err(ClientError::into_error)?.vertices;
+        let settings = [self.inherited(&basis, &vertices), self.connection.properties().to_vec()].concat();
+        let mut command = Command::new(std::env::current_exe()?);
+        command
+            .arg(if self.is_script() { "sql" } else { "run" })
+            .args(["-m", &client.addresses().to_string()]);
+        command.args(settings.iter().flat_map(|pair| ["-D", pair]));
+        command.args(self.parallelism.map(|parallelism| format!("--parallelism={parallelism}")));
+
+        // The job may delete its checkpoint at any moment, so the program checks the restore against a copy.
+        let copy = tempfile::Builder::new().prefix("flott-upgrade-").tempdir()?;
+        if let Some(manifest) = &basis.manifest {
+            let manifest =
+                BASE64_STANDARD.decode(manifest).map_err(|error| Error::internal(error.to_string()))?;
+            std::fs::write(copy.path().join(MANIFEST_FILE), manifest)
+                .map_err(|error| Error::io(copy.path().display(), error))?;
+            command.arg("-s").arg(copy.path());
+            command.args(self.allow_non_restored_state.then_some("--allow-non-restored-state"));
+        } else if self.plan {
+            println!("job {old} has no snapshot, so the new one would start from the beginning");
+            return Ok(());
+        }
+        match (self.plan, self.is_script()) {
+            (true, true) => _ = command.arg(format!("-D{UPGRADE_KEY}={ONLY_PLAN}")),
+            (true, false) => _ = command.arg("--plan"),
+            (false, is_script) => {
+                if !is_script {
+                    self.count_jobs(client, &settings)?;
+                }
+                command.arg("-d").arg(format!("-D{}={new}", options::PIPELINE_JOB_ID.key()));
+                command.arg(format!("-D{UPGRADE_KEY}={}", serde_json::to_string(&self.order(client, old)?)?));
+                command.stdout(std::io::stderr());
+            }
+        }
+        command.arg(if self.is_script() { "-f" } else { "--" }).arg(&self.program).args(&self.arguments);
+        run(&mut command, &self.program)
+    }
+
+    fn order(&self, client: &Client, old: &str) -> Result<UpgradeOrder> {
+        let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let sets_parallelism = |pair: &String| pair.starts_with(options::PARALLELISM_DEFAULT.key());
+        Ok(UpgradeOrder {
+            replaces: old.into(),
+            savepoint_directory: self
+                .savepoint_path
+                .as_deref()
+                .map(|folder| savepoint_folder(client, folder))
+                .transpose()?,
+            format_type: self.format.map(|format| match format {
+                Format::Native => "NATIVE".into(),
+                Format::Canonical => "CANONICAL".into(),
+            }),
+            keeps_parallelism: self.parallelism.is_none()
+                && !self.connection.properties().iter().any(sets_parallelism),
+            allow_non_restored_state: self.allow_non_restored_state,
+            trial_ms: milliseconds(self.trial),
+            timeout_ms: Some(milliseconds(self.timeout)),
+            ..UpgradeOrder::default()
+        })
+    }
+
+    /// A job without a checkpoint of its own is asked for one, to check the restore against.
+    fn basis(&self, client: &Client, job: &str) -> Result<UpgradeBasis> {
+        let what = format!("a checkpoint of job {job}");
+        let wait = Wait::begin(&*what, self.timeout);
+        loop {
+            let details = client.job(job).map_err(ClientError::into_error)?;
+            let has_own = client.retained(job).is_ok_and(|all| all.iter().any(|one| !one.is_savepoint));
+            let runs =
+                details.vertices.iter().all(|vertex| matches!(&*vertex.status, "RUNNING" | "FINISHED"));
+            if has_own || details.state != "RUNNING" {
+                break;
+            }
+            if runs {
+                // If it fails, the cluster finds out why with the job's last snapshot.
+                if let Ok(checkpoint) = client.start_checkpoint(job, false) {
+                    _ = result_of(client, Some(job), &checkpoint, &what, self.timeout);
+                }
+                break;
+            }
+            if wait.step("").is_err() {
+                break;
+            }
+        }
+        client.upgrade_basis(job, true).map_err(|error| match error.is_not_found() {
+            true => Error::user("the coordinators are too old for this command, or have forgotten the job")
+                .with_remedy("upgrade the cluster first"),
+            false => error.into_error(),
+        })
+    }
+
+    /// The old job's settings as pairs, with its key groups, which would otherwise follow the parallelism.
+    fn inherited(&self, basis: &UpgradeBasis, vertices: &[VertexDetails]) -> Vec<String> {
+        let always = [options::PIPELINE_NAME.key(), options::PARALLELISM_DEFAULT.key()];
+        let mut pairs = Vec::new();
+        for setting in basis.settings.iter().filter(|one| !self.reset_settings || always.contains(&&*one.key))
+        {
+            let (key, prefix) = (&setting.key, format!("{}=", setting.key));
+            match &setting.value {
+                Some(value) => pairs.push(format!("{key}={value}")),
+                None if self.connection.properties().iter().any(|pair| pair.starts_with(&prefix)) => {}
+                None => {
+                    eprintln!("warning: {key} is not inherited, since it holds a secret; give it with -D")
+                }
+            }
+        }
         let mut key_groups =
             vertices.iter().map(|vertex| vertex.max_parallelism).filter(|groups| *groups > 1);
         if let Some(groups) = key_groups.next().filter(|first| key_groups.all(|other| other == *first)) {
-            flags.push(format!("-D{}={groups}", options::PIPELINE_MAX_PARALLELISM.key()));
+            pairs.push(format!("{}={groups}", options::PIPELINE_MAX_PARALLELISM.key()));
         }
-        flags
+        pairs
     }
 
     fn is_script(&self) -> bool {
         self.program.extension().is_some_and(|end| end.eq_ignore_ascii_case("sql"))
     }
 
-    /// `flott run` or `flott sql`, without the program.
-    fn command(&self, client: &Client, kept: &[String]) -> Result<Command> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.arg(if self.is_script() { "sql" } else { "run" });
-        command.args(["-m", &client.addresses().to_string()]).args(kept);
-        command.args(self.connection.properties().iter().flat_map(|pair| ["-D", pair]));
-        Ok(command)
-    }
-
-    fn launch(&self, mut command: Command) -> Result<()> {
-        command.arg(if self.is_script() { "-f" } else { "--" }).arg(&self.program).args(&self.arguments);
-        run(command.stdout(std::io::stderr()), &self.program)
-    }
-
-    /// Finds what can be found while the old job runs.
-    fn check_program(&self, client: &Client, kept: &[String]) -> Result<()> {
-        if self.is_script() {
-            let mut check = self.command(client, kept)?;
-            check.arg("--check");
-            return self.launch(check);
-        }
+    fn count_jobs(&self, client: &Client, settings: &[String]) -> Result<()> {
         let (program, plans) = (find_program(&self.program)?, tempfile::NamedTempFile::new()?);
         let mut plan = Command::new(&program);
         plan.args(&self.arguments).stdout(Stdio::null());
-        plan.env(variables::DYNAMIC_PROPERTIES, serde_json::to_string(self.connection.properties())?);
+        plan.env(variables::DYNAMIC_PROPERTIES, serde_json::to_string(settings)?);
         plan.env(variables::SUBMIT, client.addresses().to_string()).env(variables::PLAN_ONLY, "1");
         run(plan.env(variables::SUBMITTED, plans.path()), &program)?;
         match std::fs::read_to_string(plans.path())?.lines().count() {
-            1 => crate::submit::upload_file(client, &program),
+            1 => Ok(()),
             jobs => Err(Error::user(format!(
-                "{} starts {jobs} jobs, and a savepoint is for one",
+                "{} starts {jobs} jobs, and an upgrade is for one",
                 program.display()
             ))),
         }
     }
+}
 
-    /// A job that has just been deployed, as after a rollback or a rescale, cannot take a savepoint yet.
-    fn await_tasks(&self, client: &Client, job: &str) -> Result<()> {
-        let wait = Wait::begin(format!("the start of the tasks of job {job}"), self.timeout);
-        while Progress::of(client, job).is_ok_and(|now| now.state == "RUNNING" && !now.runs) {
-            wait.step("")?;
-        }
-        Ok(())
-    }
-
-    fn stop(&self, client: &Client, job: &str) -> Result<String> {
-        let folder =
-            self.savepoint_path.as_deref().map(|folder| savepoint_folder(client, folder)).transpose()?;
-        let started = client.start_stop(job, folder.as_deref(), false, self.format.into());
-        let operation =
-            started.map_err(|error| with_folder(error.into_error(), "add --savepoint-path DIR"))?;
-        // The operation succeeds when the job has finished.
-        result_of(client, Some(job), &operation, &format!("the stop of job {job}"), PATIENCE)
-    }
-
-    /// Waits for the new job's first checkpoint. The error says why there is none.
-    fn try_out(&self, client: &Client, job: &str) -> Result<()> {
-        let wait = Wait::begin(format!("the first checkpoint of job {job}"), self.timeout);
-        let (mut running_since, mut triggered) = (None, None::<Operation>);
-        loop {
-            match Progress::of(client, job) {
-                Ok(progress) if progress.has_taken_over() => return Ok(()),
-                Ok(Progress { failure: Some(failure), .. }) => {
-                    return Err(failure.at(format!("job {job} failed")));
-                }
-                Ok(Progress { state, .. }) if has_ended(&state) => {
-                    return Err(Error::user(format!("job {job} is {state}")));
-                }
-                Ok(Progress { runs: true, .. }) => {
-                    let is_due = running_since.get_or_insert_with(Instant::now).elapsed()
-                        >= self.trial.min(self.timeout / 2);
-                    if is_due && triggered.as_ref().is_none_or(|one| !matches!(client.outcome(one), Ok(None)))
-                    {
-                        triggered = client.start_checkpoint(job, false).ok();
-                    }
-                }
-                Ok(_) => {}
-                Err(error) if wait.goes_on_after(&error) => {}
-                Err(error) => return Err(error.into_error()),
-            }
-            wait.step("").map_err(|_| {
-                ErrorCode::Timeout
-                    .error(format!("job {job} completed no checkpoint within {:?} (--timeout)", self.timeout))
-            })?;
-        }
+fn untouched(client: &Client, job: &str) -> String {
+    match client.job(job).map(|job| job.state) {
+        Ok(state) if state == "RUNNING" => format!("job {job} keeps running"),
+        _ => format!("job {job} is as it was"),
     }
 }
 
-/// The [`INHERITED`] settings of a job, as flags.
-fn inherited(client: &Client, job: &str) -> Result<Vec<String>> {
-    let config: Value = client.get(&format!("/jobs/{job}/config")).map_err(ClientError::into_error)?;
-    let pairs = config["execution-config"]["user-config"].as_object().into_iter().flatten();
-    let mut flags = Vec::new();
-    for (key, value) in pairs.filter(|(key, _)| INHERITED.iter().any(|prefix| key.starts_with(prefix))) {
-        match value.as_str().filter(|value| !value.contains("***")) {
-            Some(value) => flags.push(format!("-D{key}={value}")),
-            None => eprintln!("warning: {key} is not inherited, since it holds a secret; give it with -D"),
-        }
-    }
-    Ok(flags)
-}
-
-fn run(command: &mut Command, program: &std::path::Path) -> Result<()> {
+fn run(command: &mut Command, program: &Path) -> Result<()> {
     let status =
         command.stdin(Stdio::null()).status().map_err(|error| Error::io(program.display(), error))?;
-    if status.success() {
-        Ok(())
-    } else {
-        Err(Error::user(format!("{} does not start, as said above", program.display())))
+    match status.success() {
+        true => Ok(()),
+        false => Err(Error::user(format!("{} does not start, as said above", program.display()))),
     }
-}
-
-/// Older coordinators cannot roll back.
-fn check_cluster(client: &Client) -> Result<()> {
-    let group: Value = client.get("/coordinators").map_err(ClientError::into_error)?;
-    let mut members = group["coordinators"].as_array().into_iter().flatten();
-    match members.find(|member| {
-        member["version"].as_str().is_some_and(|version| !version.is_empty() && !version.contains("+r"))
-    }) {
-        Some(member) => Err(Error::user(format!("the coordinator at {} is too old", member["address"]))
-            .with_remedy("upgrade the cluster first")),
-        None => Ok(()),
-    }
-}
-
-struct Progress {
-    state: String,
-    /// Whether all tasks have started.
-    runs: bool,
-    has_checkpoint: bool,
-    failure: Option<Error>,
-}
-
-impl Progress {
-    fn of(client: &Client, job: &str) -> std::result::Result<Self, ClientError> {
-        // In this order: a job that has ended completes no further checkpoint.
-        let details = client.job(job)?;
-        let exceptions: Value = client.get(&format!("/jobs/{job}/exceptions"))?;
-        let checkpoints: Value = client.get(&format!("/jobs/{job}/checkpoints"))?;
-        let latest = &exceptions["exceptionHistory"]["entries"][0];
-        let labels = serde_json::from_value(latest["failureLabels"].clone()).unwrap_or_default();
-        let message = latest["stacktrace"].as_str().and_then(|trace| trace.lines().next());
-        Ok(Progress {
-            runs: details
-                .vertices
-                .iter()
-                .all(|vertex| matches!(vertex.status.as_str(), "RUNNING" | "FINISHED")),
-            state: details.state,
-            has_checkpoint: checkpoints["counts"]["completed"].as_u64() > Some(0),
-            failure: message.map(|message| Error::user(message).with_labels(labels)),
-        })
-    }
-
-    fn has_taken_over(&self) -> bool {
-        self.has_checkpoint || self.state == "FINISHED"
-    }
-}
-
-/// Ends the new job, if it was submitted at all. Returns false if it has taken over instead.
-fn take_back(client: &Client, job: &str) -> Result<bool> {
-    let wait = Wait::begin(format!("the cancellation of job {job}"), PATIENCE);
-    let mut is_asked = false;
-    loop {
-        let asked = if is_asked { Ok(()) } else { client.patch(&format!("/jobs/{job}?mode=rollback")) };
-        is_asked = asked.is_ok();
-        match asked.and_then(|()| Progress::of(client, job)) {
-            Ok(progress) if progress.has_taken_over() => return Ok(false),
-            Ok(progress) if has_ended(&progress.state) => return Ok(true),
-            Err(error) if error.is_not_found() && !is_asked => return Ok(true),
-            Err(error) if !wait.goes_on_after(&error) => return Err(error.into_error()),
-            _ => wait.step("")?,
-        }
-    }
-}
-
-fn resubmit(client: &Client, old: &str, savepoint: &str) -> Result<String> {
-    let job = new_job_id().to_string();
-    let body = json!({ "jobId": job, "savepointPath": savepoint }).to_string();
-    client.post_json::<Value>(&format!("/jobs/{old}/resubmit"), &body).map_err(ClientError::into_error)?;
-    Ok(job)
 }

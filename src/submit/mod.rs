@@ -25,6 +25,7 @@ use flott_dataflow::program::Program;
 use flott_schema::config::{Configuration, options};
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::{JobId, VertexId};
+use flott_schema::job::UPGRADE_KEY;
 use flott_schema::job::{JobSettings, JobSpec, ProgramRef, SUBMISSION_KEY, Submission};
 use flott_schema::plan::Plan;
 use flott_schema::{Error, Result, variables, wire};
@@ -168,7 +169,8 @@ pub fn submit(
     }
     // A job that was cancelled meanwhile is watched, which ends it.
     let is_detached = (target.detached || control.is_detached) && !control.is_cancelled();
-    if !control.is_served {
+    // `flott upgrade` says itself what becomes of the job.
+    if !control.is_served && configuration.text(UPGRADE_KEY).is_none() {
         announce(job, &graph, if is_detached { "submitted" } else { "submitted; Ctrl-C cancels it" });
     }
     match is_detached {
@@ -191,13 +193,6 @@ fn job_id(configuration: &Configuration, execution: u32) -> Result<JobId> {
 
 fn announce(job: JobId, graph: &JobGraph, what: &str) {
     eprintln!("job '{}' {job} {what}", graph.name);
-}
-
-/// Uploads another program ahead of its submission.
-#[cfg(feature = "commands")]
-pub fn upload_file(client: &Client, path: &std::path::Path) -> Result<()> {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    upload(client, &program::Own { name, ..program::own(Some(path))? }).map_err(ClientError::into_error)
 }
 
 fn upload(client: &Client, own: &program::Own) -> Result<(), ClientError> {

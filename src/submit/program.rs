@@ -97,6 +97,7 @@ pub fn configuration_of_the_job(configuration: &Configuration) -> Vec<(String, S
     let own = [
         options::SECURITY_TOKEN.key(),
         options::SECURITY_TOKEN_FILE.key(),
+        options::SECURITY_SECRETS_DIR.key(),
         options::COORDINATOR_USERS_FILE.key(),
         options::COORDINATOR_AUDIT_LOG.key(),
     ];

@@ -7,7 +7,6 @@ use std::time::Duration;
 use flott_net::Backoff;
 use flott_schema::config::options::CheckpointRetention;
 use flott_schema::control::{SnapshotReport, StorageHints};
-use flott_schema::graph::ExecutionMode;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::CheckpointSettings;
 use flott_schema::snapshot::{Manifest, SnapshotKind, TaskSnapshot, early_upload_epoch, marker_name};
@@ -43,6 +42,8 @@ pub(super) struct JobLedger {
     retained: BTreeSet<u64>,
     /// The folder of the claimed snapshot that the job started from, until its own checkpoints subsume it.
     claimed: Option<String>,
+    /// The snapshot of the job before its predecessor, until this one has a checkpoint.
+    superseded: Option<String>,
     registry: Registry,
     /// Whether the registry is complete; until then no shared file is deleted.
     surveyed: bool,
@@ -81,7 +82,8 @@ impl JobLedger {
             pending: BTreeMap::new(),
             retained,
             // If a previous leader deleted it without recording that, the deletion finds it gone.
-            claimed: claimed(record),
+            claimed: record.claimed_folder(),
+            superseded: record.superseded_folder(),
             registry: Registry::default(),
             surveyed: true,
             survey_again_ms: None,
@@ -161,6 +163,9 @@ impl JobLedger {
                 self.has_worked = true;
                 if record.checkpoints().is_retained(id) {
                     self.is_shared = true;
+                    if let Some(folder) = self.superseded.take() {
+                        self.discard_claimed(folder, actions);
+                    }
                     self.needs_sweep |= self.outage.take().is_some();
                     // With a configured job id, the folder may also hold the user's snapshot that the job started from.
                     let is_own = record
@@ -213,6 +218,12 @@ impl JobLedger {
     /// Applies the retention policy when the job ends.
     pub(super) fn close(&mut self, record: &JobRecord, actions: &mut Vec<Action>) {
         self.prefetching.close(record, actions);
+        if record.successor().is_some() {
+            return record
+                .folders_left_behind()
+                .into_iter()
+                .for_each(|folder| self.discard_claimed(folder, actions));
+        }
         let goes = match record.state() {
             // Nobody chose to end the job, and its checkpoints may be the only copy of its state.
             JobState::Failed => false,
@@ -228,6 +239,9 @@ impl JobLedger {
         // A job that ends without progress leaves the claimed snapshot to the submitter.
         let has_taken_over = record.state() == JobState::Finished || !self.retained.is_empty();
         if let Some(folder) = self.claimed.take_if(|_| has_taken_over) {
+            self.discard_claimed(folder, actions);
+        }
+        if let Some(folder) = record.rollback_folder().filter(|_| has_taken_over) {
             self.discard_claimed(folder, actions);
         }
         if record.checkpoints().last_id() == 0 {
@@ -434,8 +448,8 @@ impl JobLedger {
         if self.begins_ms().is_none_or(|begins_ms| begins_ms > now.clock_ms) {
             return;
         }
-        if record.placements().any(|place| is_away(place.slot.worker)) {
-            // The tasks would not receive the trigger.
+        // Tasks that are away would not receive the trigger.
+        if record.placements().any(|place| is_away(place.slot.worker)) || record.is_on_trial(now.wall_ms) {
             self.trigger.postpone(now.clock_ms);
         } else {
             self.trigger.asked = true;
@@ -577,13 +591,4 @@ impl JobLedger {
     fn shared_file(&self, name: &str) -> String {
         format!("{}/shared/{name}", self.folder)
     }
-}
-
-/// The snapshot that a job was submitted with and owns.
-fn claimed(record: &JobRecord) -> Option<String> {
-    let restore = record.spec().restore.as_ref().filter(|restore| restore.own)?;
-    if record.checkpoints().claim_has_ended() {
-        return None;
-    }
-    (record.graph().mode == ExecutionMode::Streaming).then(|| restore.folder.clone())
 }

@@ -29,6 +29,12 @@ impl OperationId {
     /// The upper halves of the ids that the leader gives. Logs rely on the first.
     const SCHEDULED: u128 = 0x5c4e_d01e_d5a7_e901;
     const SCALING: u128 = 0x5ca1_e0d0_b71e_ade2;
+    const PROBE: u128 = 0x7e57_0f5a_cce5_5053;
+
+    /// The id of a checkpoint that is to show that a successor works.
+    pub fn probe(number: u64) -> Self {
+        OperationId(Self::PROBE << 64 | u128::from(number))
+    }
 
     /// The id of a scheduled savepoint.
     pub fn scheduled(number: u64) -> Self {
@@ -381,6 +387,17 @@ impl JobCheckpoints {
     /// The stop or rescale in progress.
     pub fn closing(&self) -> Option<&Closing> {
         self.closing.as_ref()
+    }
+
+    /// Why the scheduled savepoints since the last completed one have failed, the latest first.
+    pub fn failed_scheduled(&self) -> impl Iterator<Item = &str> {
+        let ended = self
+            .operations
+            .iter()
+            .rev()
+            .filter(|one| one.id.is_scheduled())
+            .filter_map(|one| one.result.as_ref());
+        ended.map_while(|result| result.as_ref().err().map(String::as_str))
     }
 
     /// Looks up a recent request.

@@ -129,6 +129,13 @@ impl JobRecord {
         }
     }
 
+    /// The snapshot that the job was submitted with and owns.
+    pub(crate) fn claimed_folder(&self) -> Option<String> {
+        let restore =
+            self.spec.restore.as_ref().filter(|restore| restore.own && !self.checkpoints.claim_ended)?;
+        (self.graph().mode == ExecutionMode::Streaming).then(|| restore.folder.clone())
+    }
+
     /// Chooses the restore point for a new deployment.
     pub(super) fn choose_restore_point(&mut self, at_ms: u64) {
         let from = self.restore_point().map(Arc::new);

@@ -15,6 +15,7 @@ use super::checkpoint::{CheckpointRequest, CheckpointStats};
 use super::job::{JobOutcome, JobState};
 use super::launch_records::{LaunchReport, WorkerRequest, WorkerSize};
 use super::scaling::{Bounds, ScalingDecision};
+use super::upgrade_records::Upgrade;
 
 /// A fact, with the time it was recorded (milliseconds since 1970). The machine's time is monotonic: an
 /// earlier timestamp is raised to the latest one seen.
@@ -65,6 +66,10 @@ pub enum Event {
     CancelRequested { job: JobId, at_ms: u64 },
     /// An upgrade is taken back: the job is cancelled, unless it has completed a snapshot and so may have committed output.
     RollbackRequested { job: JobId, at_ms: u64 },
+    /// A job is to be replaced by another.
+    UpgradeRequested { upgrade: Box<Upgrade>, at_ms: u64 },
+    /// An upgrade has waited long enough.
+    UpgradeDue { at_ms: u64 },
     /// The range within which the job's parallelism follows slots and load.
     BoundsSet { job: JobId, bounds: BTreeMap<VertexId, Bounds>, at_ms: u64 },
     /// The adaptive scheduler or the autoscaler has decided.
@@ -174,6 +179,8 @@ impl Event {
             | Event::TaskStateChanged { at_ms, .. }
             | Event::CancelRequested { at_ms, .. }
             | Event::RollbackRequested { at_ms, .. }
+            | Event::UpgradeRequested { at_ms, .. }
+            | Event::UpgradeDue { at_ms }
             | Event::BoundsSet { at_ms, .. }
             | Event::ScalingDecided { at_ms, .. }
             | Event::SlotWaitExpired { at_ms, .. }

@@ -45,6 +45,11 @@ pub fn check_invariants(state: &ClusterState) -> Result<(), String> {
             format!("{launch:?} is registered as a worker that is gone")
         })?;
     }
+    for upgrade in state.open_upgrades() {
+        let open =
+            [upgrade.job, upgrade.successor].into_iter().filter(|job| state.open.contains(job)).count();
+        ensure(open <= 1, || format!("job {} is open beside its successor", upgrade.job))?;
+    }
     ensure(state.jobs.len() == state.open.len() + state.ended.len(), || "a job is listed twice".into())?;
     ensure(state.ended.len() <= state.limits.ended_jobs_max, || "too many ended jobs are kept".into())?;
     check_slots(&state.slots, &held)

@@ -7,7 +7,7 @@ use flott_schema::control::{Placement, TaskFailure, TaskState};
 use flott_schema::error::ErrorKind;
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::{AttemptId, JobId, SlotId, TaskId, VertexId, WorkerId};
-use flott_schema::job::JobSpec;
+use flott_schema::job::{JobSpec, ProgramRef};
 
 use super::checkpoint::{JobCheckpoints, ScheduledSavepoint};
 use super::exception::{ExceptionHistory, FailedTask};
@@ -15,6 +15,7 @@ use super::region::{RegionShape, positions, regions_of};
 use super::restart::RestartMemory;
 use super::scaling::JobScaling;
 use super::task::{StateTimes, TaskCounts, TaskRecord};
+use super::upgrade_records::Predecessor;
 use crate::scheduler::SlotSharing;
 
 pub use super::exception::JobFailure;
@@ -198,6 +199,10 @@ pub struct JobRecord {
     pub(super) scaling: JobScaling,
     /// Completed and not disposed of, oldest first.
     pub(super) scheduled_savepoints: Vec<ScheduledSavepoint>,
+    pub(super) predecessor: Option<Predecessor>,
+    pub(super) successor: Option<JobId>,
+    /// How long a successor runs before its first checkpoint.
+    pub(super) trial_ms: u64,
 }
 
 impl JobRecord {
@@ -254,6 +259,9 @@ impl JobRecord {
             exceptions: ExceptionHistory::default(),
             scaling: JobScaling::default(),
             scheduled_savepoints: Vec::new(),
+            predecessor: None,
+            successor: None,
+            trial_ms: 0,
         }
     }
 
@@ -270,6 +278,17 @@ impl JobRecord {
     /// The submitted specification.
     pub fn spec(&self) -> &Arc<JobSpec> {
         &self.spec
+    }
+
+    /// Its program, and the one that a rollback would start.
+    pub fn programs(&self) -> impl Iterator<Item = &ProgramRef> {
+        self.spec.program.iter().chain(self.predecessor.iter().flat_map(|past| &past.spec.program))
+    }
+
+    /// A value in its configuration.
+    pub fn setting(&self, key: &str) -> Option<&str> {
+        let configuration = &self.spec.program.as_ref()?.configuration;
+        configuration.iter().rfind(|(other, _)| other == key).map(|(_, value)| &**value)
     }
 
     /// The current state.

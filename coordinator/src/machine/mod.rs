@@ -18,6 +18,7 @@
 //! * `step`: event dispatch; `placement`: placing regions in slots; `lifecycle`: how tasks and jobs end;
 //!   `failover`: which regions restart after a failure, and how; `checkpointing`: how snapshots begin and
 //!   end; `rescale`: changing parallelism; `scaling`: its bounds, and the decisions behind it
+//! * `upgrades`: replacing a job by another; `upgrade_records`: their records
 //! * [`persist`]: serialization of events and state
 //! * [`invariants`]: what holds after every event
 
@@ -45,6 +46,8 @@ pub mod slots;
 pub mod state;
 mod step;
 pub mod task;
+mod upgrade_records;
+mod upgrades;
 
 pub use checkpoint::{
     CheckpointEffect, CheckpointOutcome, CheckpointRecord, CheckpointRequest, CheckpointStats,
@@ -64,6 +67,7 @@ pub use state::StoredProgram;
 pub use state::{ClusterState, Ignored, Limits, Timer};
 pub use step::{Transition, apply, transition};
 pub use task::{StateTimes, TaskCounts, TaskRecord};
+pub use upgrade_records::{Predecessor, Upgrade, UpgradeStage};
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -17,10 +17,13 @@ impl ClusterState {
 
     /// Whether a program's file must be kept: it is listed, or an open job may have to restart it.
     pub fn needs_program(&self, digest: &ProgramDigest) -> bool {
-        let names = |job: &super::JobRecord| {
-            job.spec.program.as_ref().is_some_and(|program| program.digest == *digest)
-        };
-        self.programs.contains_key(digest) || self.open.iter().any(|job| names(&self.jobs[job]))
+        self.programs.contains_key(digest) || self.programs_in_use().any(|used| used == *digest)
+    }
+
+    /// Those that an open job, its rollback or its successor may start.
+    fn programs_in_use(&self) -> impl Iterator<Item = ProgramDigest> {
+        let coming = self.open_upgrades().flat_map(|upgrade| &upgrade.spec).flat_map(|spec| &spec.program);
+        self.open.iter().flat_map(|job| self.jobs[job].programs()).chain(coming).map(|program| program.digest)
     }
 }
 
@@ -46,6 +49,7 @@ impl ClusterState {
                 };
             }
         }
+        self.programs_in_use().for_each(|digest| _ = used.remove(&digest));
         let last_used = |(digest, last): (ProgramDigest, Option<u64>)| last.map(|last| (last, digest));
         let mut unused: Vec<_> =
             used.into_iter().filter_map(last_used).filter(|(last, _)| *last < unused_since_ms).collect();

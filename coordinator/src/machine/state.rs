@@ -8,6 +8,7 @@ use flott_schema::job::ProgramDigest;
 use super::job::JobRecord;
 use super::launch_records::Launches;
 use super::slots::{SlotTable, WorkerRecord};
+use super::upgrade_records::Upgrade;
 
 /// A stored program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +72,8 @@ pub struct ClusterState {
     pub(super) last_worker_id: u64,
     pub(super) programs: BTreeMap<ProgramDigest, StoredProgram>,
     pub(super) launches: Launches,
+    /// Those in progress and the latest ended ones, oldest first.
+    pub(super) upgrades: Vec<Upgrade>,
     /// The latest timestamp seen.
     pub(super) now_ms: u64,
     pub(super) ignored: Ignored,
@@ -88,6 +91,7 @@ impl ClusterState {
             last_worker_id: 0,
             programs: BTreeMap::new(),
             launches: Launches::default(),
+            upgrades: Vec::new(),
             now_ms: 0,
             ignored: Ignored::default(),
         }
@@ -106,7 +110,7 @@ impl ClusterState {
         /// Configurations hold SQL plans. A thousand jobs of 128 KiB each stay below it.
         const CONFIGURATION_BYTES_MAX: usize = 128 << 20;
         let bytes_of = |job: &JobRecord| -> usize {
-            let pairs = job.spec().program.iter().flat_map(|program| &program.configuration);
+            let pairs = job.programs().flat_map(|program| &program.configuration);
             pairs.map(|(_, value)| value.len()).sum()
         };
         let mut bytes: usize = self.ended.iter().filter_map(|job| self.jobs.get(job)).map(bytes_of).sum();

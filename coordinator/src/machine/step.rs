@@ -50,7 +50,9 @@ pub fn transition(state: &mut ClusterState, event: Event) -> Transition {
         Event::TaskStateChanged { job, attempt, state, failure, .. } => {
             step.report(job, attempt, state, failure);
         }
-        Event::CancelRequested { job, .. } => step.cancel(job),
+        Event::CancelRequested { job, .. } => step.cancel_for_user(job),
+        Event::UpgradeRequested { upgrade, .. } => step.begin_upgrade(*upgrade),
+        Event::UpgradeDue { .. } => {}
         Event::RollbackRequested { job, .. } => step.roll_back(job),
         Event::BoundsSet { job, bounds, .. } => step.set_bounds(job, bounds),
         Event::ScalingDecided { job, decision, .. } => step.note_decision(job, decision),
@@ -72,6 +74,7 @@ pub fn transition(state: &mut ClusterState, event: Event) -> Transition {
         Event::LaunchReported { report, .. } => step.note_launch(report),
         Event::WorkerReleased { name, reason, .. } => step.release_worker(name, reason),
     }
+    step.advance_upgrades();
     if step.replan {
         step.place_ready();
     }
@@ -128,7 +131,7 @@ impl Step<'_> {
         self.replan = true;
     }
 
-    fn submit(&mut self, job: JobId, spec: Arc<JobSpec>) {
+    pub(super) fn submit(&mut self, job: JobId, spec: Arc<JobSpec>) {
         if self.state.jobs.contains_key(&job) || check_graph(&spec.graph).is_err() {
             self.state.ignored.refused_job += 1;
             return;

@@ -11,11 +11,19 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpMessage, HttpRequest};
 use flott_schema::calendar::date_text;
 use flott_schema::config::options::COORDINATOR_AUDIT_LOG;
+use flott_schema::ids::JobId;
+use flott_schema::job::{JobSpec, OWNER_KEY};
 use flott_security::{Person, Role};
 use serde_json::{Map, Value};
 
 use super::headers::FORWARDED;
 use super::options::RestOptions;
+use crate::sql_description::{DESCRIPTION_KEY, SqlDescription};
+
+/// The caller with the cluster's secret, and the caller of a cluster without one.
+pub(super) const CLUSTER: &str = "cluster";
+pub(super) const ANYONE: &str = "anyone";
+const STATEMENT_BYTES_MAX: usize = 8 << 10;
 
 /// A sink for audit lines, without line terminators.
 #[derive(Clone)]
@@ -54,6 +62,30 @@ pub(super) fn is_audit_log(name: &str, options: &RestOptions) -> bool {
 /// The subject of a request whose path does not identify it.
 pub(super) struct Subject(pub String);
 
+/// For whom a job was submitted, and its SQL, which is free of secrets.
+struct Submitted([(&'static str, Option<String>); 2]);
+
+/// Sets the owner of a job, and records the job as the subject of the current request. Only who has the cluster's secret,
+/// as the SQL gateway does, may name another owner.
+pub(super) fn note_submission(request: &HttpRequest, job: JobId, spec: &mut JobSpec) {
+    is_about(request, format!("job {job} '{}'", spec.graph.name));
+    let Some(program) = &mut spec.program else { return };
+    let named =
+        program.configuration.extract_if(.., |(key, _)| key == OWNER_KEY).last().map(|(_, name)| name);
+    let owner = match request.extensions().get::<Person>().map(|person| &*person.name) {
+        Some(CLUSTER) => named,
+        name => name.map(String::from),
+    };
+    let owner = owner.filter(|name| ![ANYONE, CLUSTER].contains(&&**name));
+    program.configuration.extend(owner.clone().map(|name| (OWNER_KEY.into(), name)));
+    let description = program.configuration.iter().find(|(key, _)| key == DESCRIPTION_KEY);
+    let statement = description.and_then(|(_, text)| serde_json::from_str::<SqlDescription>(text).ok());
+    let statement = statement.map(|SqlDescription { statement, .. }| {
+        statement[..statement.floor_char_boundary(STATEMENT_BYTES_MAX)].to_string()
+    });
+    request.extensions_mut().insert(Submitted([("owner", owner), ("statement", statement)]));
+}
+
 /// Records the subject of the current request.
 pub(super) fn is_about(request: &HttpRequest, subject: String) {
     request.extensions_mut().insert(Subject(subject));
@@ -84,6 +116,9 @@ impl Audit {
         put("what", format!("{} {}", request.method(), request.path()));
         if let Some(Subject(subject)) = request.extensions().get() {
             put("subject", subject.clone());
+        }
+        for (name, text) in request.extensions().get().iter().flat_map(|Submitted(facts)| facts) {
+            text.iter().for_each(|text| _ = put(name, text.clone()));
         }
         if let Some(reason) = reason {
             put("reason", reason.chars().take(500).collect());

@@ -1,4 +1,4 @@
-//! Hosts another API, the SQL gateway's, in a process of its own. Its callers need the role that runs jobs.
+//! Hosts another API, the SQL gateway's, in a process of its own. Its callers need the role `sql` at least.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +25,8 @@ pub struct Call {
     pub body: Bytes,
     /// The name that belongs to its token.
     pub caller: String,
+    /// Whether its role allows only SQL.
+    pub is_confined: bool,
 }
 
 /// A successful response.
@@ -87,7 +89,7 @@ pub(super) async fn serve(request: HttpRequest, payload: Payload, hosted: Data<H
 
 async fn admit(request: &HttpRequest, payload: Payload, options: &RestOptions) -> Result<Call, ApiError> {
     let person = recognise(request, options)?;
-    require_role(&person, Role::Operate)?;
+    require_role(&person, Role::Sql)?;
     check_origin(request.headers(), options)?;
     let limit = options.content_length_max_bytes as usize;
     let too_large = || {
@@ -112,5 +114,5 @@ async fn admit(request: &HttpRequest, payload: Payload, options: &RestOptions) -
         };
     let (method, path, query) =
         (request.method().to_string(), request.path().into(), request.query_string().into());
-    Ok(Call { method, path, query, body, caller: person.name })
+    Ok(Call { method, path, query, body, caller: person.name, is_confined: person.role == Role::Sql })
 }

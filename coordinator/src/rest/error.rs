@@ -59,6 +59,8 @@ impl From<CoordinatorError> for ApiError {
         let status = match &error {
             CoordinatorError::DuplicateJob(_)
             | CoordinatorError::JobEnded { .. }
+            | CoordinatorError::NotUpgraded { .. }
+            | CoordinatorError::DuplicateName(_)
             | CoordinatorError::ProgramInUse { .. } => StatusCode::CONFLICT,
             CoordinatorError::UnknownProgram(_) => StatusCode::NOT_FOUND,
             CoordinatorError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,

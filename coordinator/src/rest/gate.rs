@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::answer::answer;
 use super::api::Api;
-use super::audit::{is_audit_log, nobody_special};
+use super::audit::{ANYONE, CLUSTER, is_audit_log, nobody_special};
 use super::error::ApiError;
 use super::forward::forward;
 use super::headers::FORWARDED;
@@ -21,6 +21,7 @@ use super::origin::{changes, check_host, check_origin};
 use super::page::page;
 use super::path::segments;
 use super::probe::probe;
+use super::redact::{may_hold_data, without_data};
 use super::route::{ProcessPart, Route, SnapshotPart};
 use super::router::route;
 use super::worksheet;
@@ -83,10 +84,11 @@ async fn respond(request: &HttpRequest, payload: Payload, api: &Api) -> Result<H
         return Err(ApiError::not_found(format!("Not found: {}", request.path())));
     };
     let route = route(request.method(), &parts)?;
+    request.extensions_mut().insert(person.clone());
     let is_change = changes(request.method(), &route);
     let answered = check_role(request.method(), &route, &person, &api.options);
     let mut answered = match answered {
-        Ok(()) => pass(request, payload, api, &route, is_change).await,
+        Ok(()) => pass(request, payload, api, (&route, person.role), is_change).await,
         Err(error) => {
             discard(payload).await;
             Err(error)
@@ -126,7 +128,7 @@ async fn pass(
     request: &HttpRequest,
     payload: Payload,
     api: &Api,
-    route: &Route,
+    (route, role): (&Route, Role),
     is_change: bool,
 ) -> Result<HttpResponse, ApiError> {
     if is_change {
@@ -149,6 +151,9 @@ async fn pass(
         let is_own = matches!(route, Route::Prometheus | Route::Coordinators | Route::OpenApi);
         let leader = if is_own { None } else { leader(request, api).await? };
         match leader {
+            None if role < Role::Operate && may_hold_data(route) => {
+                without_data(answer(route, request, payload, api).await?).await
+            }
             None => answer(route, request, payload, api).await,
             Some(leader) => {
                 let mut roles = api.services.handle.watch_role();
@@ -223,7 +228,7 @@ fn preflight(request: &HttpRequest, api: &Api) -> Result<HttpResponse, ApiError>
 /// Authenticates the caller. If tokens are configured, refuses a caller without one.
 pub(super) fn recognise(request: &HttpRequest, options: &RestOptions) -> Result<Person, ApiError> {
     if options.token.is_none() && options.people.is_none() {
-        return Ok(nobody_special("anyone"));
+        return Ok(nobody_special(ANYONE));
     }
     let shown = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let offered = match shown.and_then(|shown| shown.split_at_checked(7)) {
@@ -234,7 +239,7 @@ pub(super) fn recognise(request: &HttpRequest, options: &RestOptions) -> Result<
         }
     };
     if !options.token.is_none() && options.token.admits(offered) {
-        return Ok(nobody_special("cluster"));
+        return Ok(nobody_special(CLUSTER));
     }
     let known = options.people.as_ref().and_then(|people| people.who(offered));
     known.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "the token is not valid for this cluster"))
@@ -270,6 +275,10 @@ fn needed(method: &Method, route: &Route, options: &RestOptions) -> Role {
         {
             Role::Administer
         }
+        // These hold data.
+        Route::UpgradeBasis(_) | Route::Rows(_) | Route::Rollback(_) => Role::Operate,
+        Route::Coordinator(ProcessPart::Log(_) | ProcessPart::Stdout)
+        | Route::Worker(_, ProcessPart::Log(_) | ProcessPart::Stdout) => Role::Operate,
         _ if !changes(method, route) => Role::See,
         Route::Submit
         | Route::Resubmit(_)

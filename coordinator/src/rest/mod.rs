@@ -46,6 +46,7 @@ mod origin;
 mod page;
 mod path;
 mod probe;
+mod redact;
 mod rescales;
 mod route;
 mod router;

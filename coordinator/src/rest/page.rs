@@ -30,7 +30,7 @@ struct File {
     text: &'static [u8],
 }
 
-const FILES: [File; 5] = [
+const FILES: [File; 6] = [
     File {
         name: "index.html",
         kind: "text/html; charset=utf-8",
@@ -40,6 +40,11 @@ const FILES: [File; 5] = [
         name: "page.js",
         kind: "text/javascript; charset=utf-8",
         text: include_bytes!("../../dashboard/page.js"),
+    },
+    File {
+        name: "editor.js",
+        kind: "text/javascript; charset=utf-8",
+        text: include_bytes!("../../dashboard/editor.js"),
     },
     File {
         name: "page.css",

@@ -30,6 +30,12 @@ pub(super) enum Route {
     Submit,
     /// Flott extension: a job that has ended, once more from a snapshot.
     Resubmit(JobId),
+    /// Flott extensions: the outcome of a job's upgrade, what a client needs to plan one, and the way back.
+    Upgrade(JobId),
+    UpgradeBasis(JobId),
+    Rollback(JobId),
+    /// Flott extension: a sample of what an operator emits.
+    Rows(JobId),
     Job(JobId, JobPart),
     /// Flott extension: the piece of a job's result at a token.
     ResultPiece(JobId, u64),

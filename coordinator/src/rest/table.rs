@@ -83,6 +83,29 @@ pub(super) const ENTRIES: &[Entry] = &[
         "Starts an ended job anew from a snapshot",
     )
     .takes(&["jobId", "savepointPath"]),
+    get(
+        "/jobs/:jobid/upgrade",
+        |it| it.job_id().map(Route::Upgrade),
+        "How far the job's replacement has come",
+    ),
+    get(
+        "/jobs/:jobid/upgrade/basis",
+        |it| it.job_id().map(Route::UpgradeBasis),
+        "The settings and the snapshot that a successor would get",
+    )
+    .asks(&["manifest"]),
+    post(
+        "/jobs/:jobid/rollback",
+        |it| it.job_id().map(Route::Rollback),
+        "Replaces a job by the one that it has replaced",
+    )
+    .takes(&["jobId", "fromSavepoint", "allowNonRestoredState", "timeoutMs"]),
+    get(
+        "/jobs/:jobid/rows",
+        |it| it.job_id().map(Route::Rows),
+        "A sample of the rows that a SQL operator emits",
+    )
+    .asks(&["operator", "filter", "limit", "wait"]),
     get("/jobs/:jobid/status", |it| it.job(JobPart::Status), "The state of a job").kept(),
     get("/jobs/:jobid/config", |it| it.job(JobPart::Config), "What a job was started with").kept(),
     get("/jobs/:jobid/plan", |it| it.job(JobPart::Plan), "The graph of a job").kept(),

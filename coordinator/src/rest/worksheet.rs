@@ -29,7 +29,7 @@ pub(super) async fn pass(
     api: &Api,
 ) -> Result<HttpResponse, ApiError> {
     let options = &api.options;
-    require_role(person, Role::Operate)?;
+    require_role(person, Role::Sql)?;
     check_origin(request.headers(), options)?;
     let host = options.setting(&SQL_GATEWAY_ADDRESS).ok_or_else(|| {
         ApiError::not_found(format!(

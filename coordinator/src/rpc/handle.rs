@@ -97,6 +97,15 @@ impl AskWorkers for RpcHandle {
         self.ask(worker, self.program_timeout_ms, |reply| Question::SampleStacks { job, tasks, reply })
     }
 
+    fn sample_rows(
+        &self,
+        worker: WorkerId,
+        job: JobId,
+        request: String,
+    ) -> BoxFuture<'static, Result<String>> {
+        self.ask(worker, self.ask_timeout_ms, |reply| Question::SampleRows { job, request, reply })
+    }
+
     fn fetch_result(
         &self,
         worker: WorkerId,
@@ -149,6 +158,11 @@ enum Question {
         tasks: Vec<AttemptId>,
         reply: oneshot::Sender<Result<Vec<SampledStack>>>,
     },
+    SampleRows {
+        job: JobId,
+        request: String,
+        reply: oneshot::Sender<Result<String>>,
+    },
     FetchResult {
         job: JobId,
         token: u64,
@@ -179,6 +193,9 @@ impl Ask {
             Question::ListThreads(reply) => until_closed(reply, async { list_threads(client?).await }).await,
             Question::SampleStacks { job, tasks, reply } => {
                 until_closed(reply, async { sample_stacks(client?, job, &tasks).await }).await;
+            }
+            Question::SampleRows { job, request, reply } => {
+                until_closed(reply, async { sample_rows(client?, job, &request).await }).await;
             }
             Question::FetchResult { job, token, reply } => {
                 until_closed(reply, async { fetch_result(client?, job, token).await }).await;
@@ -219,6 +236,14 @@ async fn sample_stacks(worker: worker::Client, job: JobId, tasks: &[AttemptId]) 
     write_list("tasks", tasks, |length| request.get().init_tasks(length))?;
     let response = request.send().promise.await.map_err(call_failed)?;
     list("stacks", response.get().map_err(broken)?.get_stacks())
+}
+
+async fn sample_rows(worker: worker::Client, job: JobId, wanted: &str) -> Result<String> {
+    let mut request = worker.sample_rows_request();
+    job.write(request.get().init_job())?;
+    request.get().set_request(wanted);
+    let response = request.send().promise.await.map_err(call_failed)?;
+    flott_schema::wire::fields::text("sample", response.get().map_err(broken)?.get_sample())
 }
 
 async fn fetch_result(worker: worker::Client, job: JobId, token: u64) -> Result<ResultPiece> {

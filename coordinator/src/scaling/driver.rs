@@ -15,6 +15,7 @@ use super::load::{VertexLoad, Window};
 use super::settings::{AutoscalerSettings, SavepointSchedule, ScalingSettings};
 use super::view::{JobView, Phase};
 use crate::journal::raft::Group;
+use crate::journal::raft::SCALING_REVISION;
 use crate::live::ReadStats;
 use crate::machine::{ClusterState, DemandPolicy, OperationId, Purpose, ScalingDecision};
 use crate::service::{CoordinatorError, Handle, SnapshotRequest};
@@ -29,7 +30,7 @@ const LAUNCH_PATIENCE: Duration = Duration::from_secs(180);
 
 type Outcome<T = ()> = Result<T, CoordinatorError>;
 
-/// Scales jobs, keeps their standbys, takes their scheduled savepoints and empties draining workers, while its coordinator leads.
+/// Scales jobs, keeps their standbys, takes their scheduled savepoints, times upgrades and empties draining workers, while its coordinator leads.
 pub struct Driver {
     pub handle: Handle,
     pub stats: Arc<dyn ReadStats>,
@@ -65,7 +66,7 @@ impl Driver {
             let changed = tokio::select! {
                 biased;
                 changed = roles.changed() => changed,
-                ((), ()) = futures_util::future::join(self.lead(), self.handle.keep_draining()), if leads => return,
+                ((), (), ()) = futures_util::future::join3(self.lead(), self.handle.keep_draining(), self.handle.keep_upgrading()), if leads => return,
             };
             if changed.is_err() {
                 return;
@@ -74,12 +75,12 @@ impl Driver {
     }
 
     async fn lead(&self) {
-        if let Some(member) = self.group.outdated().await {
+        if let Some(member) = self.group.outdated(SCALING_REVISION).await {
             tracing::warn!(
                 member,
                 "scaling and scheduled savepoints wait until this coordinator is upgraded"
             );
-            while self.group.outdated().await.is_some() {
+            while self.group.outdated(SCALING_REVISION).await.is_some() {
                 sleep(4 * TICK).await;
             }
         }

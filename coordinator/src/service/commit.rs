@@ -1,6 +1,7 @@
 //! From a command to an applied event: admission, proposal and application.
 
-use flott_schema::job::ProgramDigest;
+use flott_schema::ids::JobId;
+use flott_schema::job::{APPLIED_KEY, JobSpec, ProgramDigest};
 
 use super::error::CoordinatorError;
 use super::run::Coordinator;
@@ -77,6 +78,13 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             && let Err(refusal) = self.check_demand(spec)
         {
             return Some(refusal);
+        }
+        if let [Event::UpgradeRequested { upgrade, .. }] = events
+            && self.workers.is_none()
+            && !self.state.knows_upgrade(upgrade)
+            && let Some(reason) = super::upgrades::lack_of_slots(&self.state, upgrade)
+        {
+            return Some(CoordinatorError::NotUpgraded { job: upgrade.job, reason });
         }
         match events {
             [event] if self.writes.is_idle() => judge(&self.state, event).err(),
@@ -194,8 +202,20 @@ fn judge(state: &ClusterState, event: &Event) -> Result<(), CoordinatorError> {
             (None, Some(program)) if !state.programs().contains_key(&program.digest) => {
                 Err(CoordinatorError::UnknownProgram(program.digest))
             }
-            (None, _) => Ok(()),
+            (None, _) => {
+                namesake(state, spec).map_or(Ok(()), |job| Err(CoordinatorError::DuplicateName(job)))
+            }
         },
+        Event::UpgradeRequested { upgrade, .. } if !state.knows_upgrade(upgrade) => {
+            let program = upgrade.spec.iter().flat_map(|spec| &spec.program).next();
+            match (state.upgrade_obstacle(upgrade), program) {
+                (Some(reason), _) => Err(CoordinatorError::NotUpgraded { job: upgrade.job, reason }),
+                (None, Some(program)) if !state.needs_program(&program.digest) => {
+                    Err(CoordinatorError::UnknownProgram(program.digest))
+                }
+                (None, _) => Ok(()),
+            }
+        }
         Event::ProgramRemoved { digest, .. } if !state.programs().contains_key(digest) => {
             Err(CoordinatorError::UnknownProgram(*digest))
         }
@@ -222,6 +242,12 @@ fn judge(state: &ClusterState, event: &Event) -> Result<(), CoordinatorError> {
         }
         _ => Ok(()),
     }
+}
+
+/// The open job that a submission of `flott apply` would run beside.
+fn namesake(state: &ClusterState, spec: &JobSpec) -> Option<JobId> {
+    spec.program.as_ref()?.configuration.iter().find(|(key, _)| key == APPLIED_KEY)?;
+    state.open_jobs().find(|job| state.job(*job).is_some_and(|job| job.graph().name == spec.graph.name))
 }
 
 /// Whether the job may have to start the program again.

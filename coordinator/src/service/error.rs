@@ -61,6 +61,12 @@ pub enum CoordinatorError {
     /// The job keeps its parallelism.
     #[error("job {job} cannot be rescaled: {reason}")]
     NotRescaled { job: JobId, reason: String },
+    /// The job is as it was.
+    #[error("job {job} cannot be replaced: {reason}")]
+    NotUpgraded { job: JobId, reason: String },
+    /// A job of `flott apply` would run twice.
+    #[error("job {0} has the same name, and is still open")]
+    DuplicateName(JobId),
     /// A rescale is waiting for requested workers; retry it.
     #[error("job {job} waits for more workers before it is rescaled: {reason}")]
     AwaitsWorkers {
@@ -101,6 +107,8 @@ impl CoordinatorError {
             | CoordinatorError::TooLarge { .. }
             | CoordinatorError::Unstorable(_)
             | CoordinatorError::NotRescaled { .. }
+            | CoordinatorError::NotUpgraded { .. }
+            | CoordinatorError::DuplicateName(_)
             | CoordinatorError::JobEnded { .. } => ErrorKind::BadInput,
             CoordinatorError::RefusedWorker { .. } => ErrorKind::BadInput,
             CoordinatorError::NotLeader { .. }

@@ -9,7 +9,7 @@
 //! * [`CoordinatorOptions`], [`Handle`], [`CoordinatorError`]; `run`: [`Coordinator`] and its loop
 //! * `commit`: from a command to an applied event; `effects`: performing effects; `timers`: timeouts and
 //!   delays; `workers`: on-demand workers; `lead`: leadership changes; `settle`: shutdown; `stamps`:
-//!   timestamps; `view`: state queries; `snapshots`: job snapshots; `scaling`, `drain`: moving jobs
+//!   timestamps; `view`: state queries; `snapshots`: job snapshots; `scaling`, `drain`: moving jobs; `upgrades`: replacing them
 //! * `writes`, `launching`: the state of `commit` and of `workers`; `cold_start`: a restart of all processes
 
 mod cold_start;
@@ -27,6 +27,7 @@ mod settle;
 mod snapshots;
 mod stamps;
 mod timers;
+mod upgrades;
 mod view;
 mod workers;
 mod writes;

@@ -27,8 +27,10 @@ const HASH: &str = "sha256:";
 /// A user's permissions. Each role includes the ones listed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// Read everything that the REST API shows, logs of jobs included.
+    /// Read what the REST API shows, but no data: no rows, logs or texts of failures.
     See,
+    /// Use the SQL gateway's tables, and files in its allowed folders.
+    Sql,
     /// Start, stop and change jobs. Job programs run as the workers' OS user.
     Operate,
     /// Change the cluster itself.
@@ -37,13 +39,14 @@ pub enum Role {
 
 impl Role {
     /// All roles.
-    pub const ALL: [Role; 3] = [Role::See, Role::Operate, Role::Administer];
+    pub const ALL: [Role; 4] = [Role::See, Role::Sql, Role::Operate, Role::Administer];
 }
 
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Role::See => "see",
+            Role::Sql => "sql",
             Role::Operate => "operate",
             Role::Administer => "administer",
         })
@@ -56,7 +59,7 @@ impl FromStr for Role {
     fn from_str(text: &str) -> Result<Self> {
         let found = Role::ALL.into_iter().find(|role| role.to_string() == text);
         found.ok_or_else(|| {
-            Error::configuration(format!("'{text}' is not a role: see, operate or administer"))
+            Error::configuration(format!("'{text}' is not a role: see, sql, operate or administer"))
         })
     }
 }
@@ -236,7 +239,7 @@ mod tests {
         for (text, wanted) in [
             ("ada see my-own-token", "line 1"),
             ("\nada", "line 2"),
-            (&format!("ada watch {hash}"), "see, operate or administer"),
+            (&format!("ada watch {hash}"), "see, sql, operate or administer"),
         ] {
             let error = parse(text).unwrap_err().to_string();
             assert!(error.contains(wanted) && !error.contains("my-own-token"), "{error}");

@@ -11,7 +11,7 @@ mod described;
 mod dispose;
 mod entries;
 mod inspect;
-mod values;
+pub(super) mod values;
 
 use std::process::ExitCode;
 use std::time::Duration;

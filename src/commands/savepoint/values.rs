@@ -23,14 +23,23 @@ impl Reader {
 
     /// The decoded value, or the bytes in hex if they do not match the type.
     pub fn show(&self, bytes: &[u8]) -> Value {
-        let value = self.shape.as_ref().and_then(|shape| {
+        self.read(bytes).unwrap_or_else(|| json!({"bytes": hex(bytes)}))
+    }
+
+    /// `None` if the bytes do not match the type.
+    pub fn read(&self, bytes: &[u8]) -> Option<Value> {
+        self.shape.as_ref().and_then(|shape| {
             let mut named = HashMap::new();
             name(shape, &mut named);
             let mut read = Read { rest: bytes, named };
             read.value(shape, 0).filter(|_| read.rest.is_empty())
-        });
-        value.unwrap_or_else(|| json!({"bytes": hex(bytes)}))
+        })
     }
+}
+
+/// JSON has no number for NaN or an infinity.
+fn float(number: impl Into<Value> + ToString + Copy) -> Value {
+    Some(number.into()).filter(Value::is_number).unwrap_or_else(|| number.to_string().into())
 }
 
 /// Collects the named types, which recursive types refer to.
@@ -89,8 +98,8 @@ impl<'s> Read<'_, 's> {
             // Too large for JSON numbers.
             Shape::I128 => self.signed(128)?.to_string().into(),
             Shape::U128 => self.unsigned(128)?.to_string().into(),
-            Shape::F32 => f32::from_le_bytes(self.take(4)?.try_into().ok()?).into(),
-            Shape::F64 => f64::from_le_bytes(self.take(8)?.try_into().ok()?).into(),
+            Shape::F32 => float(f32::from_le_bytes(self.take(4)?.try_into().ok()?)),
+            Shape::F64 => float(f64::from_le_bytes(self.take(8)?.try_into().ok()?)),
             Shape::Char | Shape::Str => {
                 let length = self.length()?;
                 std::str::from_utf8(self.take(length)?).ok()?.into()

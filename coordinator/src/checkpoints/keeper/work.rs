@@ -100,6 +100,9 @@ impl Work for Deletion {
     }
 
     fn join(&mut self, later: Self) -> Option<Self> {
+        if self.claimed.is_some() && later.claimed.is_some() && self.claimed != later.claimed {
+            return Some(later);
+        }
         let Deletion { job: _, files, trees, claimed, empty_folder } = later;
         self.files.extend(files);
         self.trees.extend(trees);

@@ -167,12 +167,11 @@ impl Group {
         futures_util::future::join_all(asked).await
     }
 
-    /// The address of a member that answers, and is too old to read all events of this version.
-    pub async fn outdated(&self) -> Option<String> {
+    /// The address of a member that answers, and is too old to read the events of this revision.
+    pub async fn outdated(&self, needed: u32) -> Option<String> {
         let revision =
             |version: &str| version.split_once("+r").and_then(|(_, number)| number.parse::<u32>().ok());
-        let is_older =
-            |status: &PeerStatus| revision(&status.version) < revision(flott_schema::CLUSTER_VERSION);
+        let is_older = |status: &PeerStatus| revision(&status.version) < Some(needed);
         self.members()
             .await
             .into_iter()

@@ -396,6 +396,7 @@ impl Journal for RaftJournal {
             | Event::WorkerDraining { .. }
             | Event::CancelRequested { .. }
             | Event::RollbackRequested { .. }
+            | Event::UpgradeDue { .. }
             | Event::SlotWaitExpired { .. }
             | Event::RestartDelayExpired { .. }
             | Event::CheckpointCompleted { .. }
@@ -406,6 +407,7 @@ impl Journal for RaftJournal {
             Event::WorkerRegistered { .. }
             | Event::WorkerReturned { .. }
             | Event::JobSubmitted { .. }
+            | Event::UpgradeRequested { .. }
             | Event::CheckpointRequested { .. }
             | Event::LastSnapshot { .. }
             | Event::SavepointDisposed { .. }

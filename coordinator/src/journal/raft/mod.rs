@@ -50,3 +50,7 @@ pub use status::{PeerRole, PeerStatus};
 
 #[cfg(test)]
 mod tests;
+
+/// The numbers after `+r` in the versions of the first coordinators that read these events.
+pub const SCALING_REVISION: u32 = 2;
+pub const UPGRADES_REVISION: u32 = 3;

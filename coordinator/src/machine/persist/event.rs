@@ -49,6 +49,11 @@ impl Wire for Event {
             }
             Event::CancelRequested { job, .. } => job.write(form.init_cancel_requested()),
             Event::RollbackRequested { job, .. } => job.write(form.init_rollback_requested()),
+            Event::UpgradeRequested { upgrade, .. } => upgrade.write(form.init_upgrade_requested()),
+            Event::UpgradeDue { .. } => {
+                form.set_upgrade_due(());
+                Ok(())
+            }
             Event::BoundsSet { job, bounds, .. } => {
                 let mut form = form.init_bounds_set();
                 job.write(form.reborrow().init_job())?;
@@ -162,6 +167,10 @@ impl Wire for Event {
             event::RollbackRequested(job) => {
                 Event::RollbackRequested { job: Wire::read(job.map_err(broken)?)?, at_ms }
             }
+            event::UpgradeRequested(upgrade) => {
+                Event::UpgradeRequested { upgrade: Box::new(Wire::read(upgrade.map_err(broken)?)?), at_ms }
+            }
+            event::UpgradeDue(()) => Event::UpgradeDue { at_ms },
             event::BoundsSet(form) => Event::BoundsSet {
                 job: fields::required("job", form.has_job(), form.get_job())?,
                 bounds: read_bounds(form.get_bounds())?,

@@ -149,6 +149,13 @@ impl Wire for JobRecord {
                 form.reborrow().init_scheduled_savepoints(length)
             })?;
         }
+        if let Some(predecessor) = &self.predecessor {
+            predecessor.write(form.reborrow().init_predecessor())?;
+        }
+        if let Some(successor) = &self.successor {
+            successor.write(form.reborrow().init_successor())?;
+        }
+        form.set_trial_ms(self.trial_ms);
         match self.checkpoints == JobCheckpoints::default() {
             true => Ok(()),
             false => self.checkpoints.write(form.init_checkpoints()),
@@ -197,6 +204,9 @@ impl Wire for JobRecord {
         record.scaling.bounds = read_bounds(form.get_bounds())?;
         record.scaling.decisions = fields::list("decisions", form.get_decisions())?.into();
         record.scheduled_savepoints = fields::list("scheduledSavepoints", form.get_scheduled_savepoints())?;
+        record.predecessor = fields::optional("predecessor", form.has_predecessor(), form.get_predecessor())?;
+        record.successor = fields::optional("successor", form.has_successor(), form.get_successor())?;
+        record.trial_ms = form.get_trial_ms();
         Ok(record)
     }
 }

@@ -1,7 +1,7 @@
 //! Serialization of the machine: events for the log, the whole state for a snapshot
 //! (`schema/capnp/machine.capnp`).
 //!
-//! * `event`: events; `state`: the state; `job`, `task`, `failure`, `checkpoint`, `launches`, `scaling`: its parts
+//! * `event`: events; `state`: the state; `job`, `task`, `failure`, `checkpoint`, `launches`, `scaling`, `upgrades`: its parts
 //!
 //! Caller: the journal. Must never panic, whatever the input, or return a state that violates an invariant.
 
@@ -13,6 +13,7 @@ mod launches;
 mod scaling;
 mod state;
 mod task;
+mod upgrades;
 
 use flott_schema::error::{Error, ErrorKind, Result};
 use flott_schema::wire::{from_bytes, to_bytes};

@@ -49,6 +49,9 @@ impl Wire for ClusterState {
         if self.launches != Launches::default() {
             self.launches.write(form.reborrow().init_launches())?;
         }
+        if !self.upgrades.is_empty() {
+            fields::write_list("upgrades", &self.upgrades, |length| form.reborrow().init_upgrades(length))?;
+        }
         self.ignored.write(form.init_ignored())
     }
 
@@ -88,6 +91,7 @@ impl Wire for ClusterState {
         draining.into_iter().for_each(|worker| state.slots.drain(worker));
         state.launches =
             fields::optional("launches", form.has_launches(), form.get_launches())?.unwrap_or_default();
+        state.upgrades = fields::list("upgrades", form.get_upgrades())?;
         state.open = fields::list("open", form.get_open())?;
         state.ended = fields::list::<JobId>("ended", form.get_ended())?.into();
         if let Some(unknown) = state.open.iter().chain(&state.ended).find(|job| !state.jobs.contains_key(job))

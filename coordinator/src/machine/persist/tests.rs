@@ -17,7 +17,7 @@ use crate::machine::state::Limits;
 use crate::machine::tests::graph::{batch, streaming};
 use crate::machine::{
     Bounds, CheckpointRequest, CheckpointStats, Effect, LaunchReport, OperationId, Purpose, ScalingCause,
-    ScalingDecision, VertexChange, WorkerSize, apply,
+    ScalingDecision, Upgrade, UpgradeStage, VertexChange, WorkerSize, apply,
 };
 
 const JOB: JobId = JobId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
@@ -134,6 +134,34 @@ fn snapshot_state() -> ClusterState {
 }
 
 /// An event of each kind, in a valid order.
+fn upgrade_requested() -> Event {
+    let upgrade = Upgrade {
+        job: JOB,
+        successor: JobId(2),
+        fallback: JobId(3),
+        spec: Some(JobSpec::embedded(streaming("pipe", &[("left", 1), ("map", 1)], &[])).into()),
+        stop: request(Purpose::Stop),
+        rewinds: false,
+        drops_unclaimed: true,
+        trial_ms: 5_000,
+        timeout_ms: 60_000,
+        stage: UpgradeStage::Stopping,
+        since_ms: 0,
+        snapshot: None,
+        reason: String::new(),
+    };
+    Event::UpgradeRequested { upgrade: upgrade.into(), at_ms: 1_020 }
+}
+
+/// A failed job's successor is on trial.
+fn upgraded_state() -> ClusterState {
+    let mut state = snapshot_state();
+    apply(&mut state, report("map", TaskState::Failed, Some("a bad row"), 1_010));
+    apply(&mut state, upgrade_requested());
+    assert_eq!(state.job(JobId(2)).unwrap().predecessor().unwrap().snapshot.as_ref().unwrap().checkpoint, 7);
+    state
+}
+
 fn events() -> Vec<(&'static str, Event)> {
     let profile = |slots| WorkerProfile {
         name: "worker-a".to_string(),
@@ -246,6 +274,8 @@ fn events() -> Vec<(&'static str, Event)> {
             },
         ),
         ("rollback", Event::RollbackRequested { job: JOB, at_ms: 1_020 }),
+        ("upgrade", upgrade_requested()),
+        ("upgrade_due", Event::UpgradeDue { at_ms: 1_030 }),
         ("bounds", bounds_set()),
         ("decision", decided()),
     ]
@@ -370,6 +400,7 @@ fn stored_forms_are_frozen() {
         ("snapshot_claim_ended", claim_ended),
         ("snapshot_launches", launched_state()),
         ("snapshot_scaling", scaled_state()),
+        ("snapshot_upgraded", upgraded_state()),
     ];
     for (name, state) in states {
         let stored = frozen(name, encode_state(&state).unwrap());

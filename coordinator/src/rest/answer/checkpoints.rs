@@ -141,7 +141,7 @@ pub(super) fn operation_id(given: Option<String>) -> Result<OperationId, ApiErro
 }
 
 /// Parses Flink's format names.
-fn format_of(given: Option<&str>) -> Result<SavepointFormat, ApiError> {
+pub(super) fn format_of(given: Option<&str>) -> Result<SavepointFormat, ApiError> {
     match given.map(str::to_ascii_uppercase).as_deref() {
         None | Some("CANONICAL") => Ok(SavepointFormat::Canonical),
         Some("NATIVE") => Ok(SavepointFormat::Native),

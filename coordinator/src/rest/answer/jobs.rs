@@ -6,6 +6,7 @@ use flott_schema::ids::JobId;
 use serde_json::json;
 
 use super::{accepted, body};
+use crate::journal::raft::SCALING_REVISION;
 use crate::machine::{ClusterState, JobRecord, JobState};
 use crate::rest::api::Api;
 use crate::rest::body::{self as bodies, Body, Hosts, Numbers};
@@ -130,10 +131,10 @@ pub(super) async fn terminate(
 ) -> Result<HttpResponse, ApiError> {
     match parameters.get("mode").map(str::to_ascii_lowercase).as_deref() {
         None | Some("cancel") => cancel(api, job).await,
-        // Flott's own, for `flott upgrade`.
+        // Flott's own, for `flott upgrade` of earlier releases.
         Some("rollback") => {
             of_job(api, job, |_, _| ()).await?;
-            super::scaling::check_versions(api).await?;
+            super::scaling::check_versions(api, SCALING_REVISION).await?;
             api.services.handle.roll_back(job).await?;
             Ok(accepted(StatusCode::ACCEPTED))
         }

@@ -10,8 +10,10 @@ mod group;
 mod jobs;
 mod programs;
 mod result;
+mod rows;
 mod scaling;
 mod submit;
+mod upgrades;
 mod vertices;
 mod workers;
 
@@ -119,6 +121,10 @@ async fn now(
         Route::JobsMetrics => jobs::metrics_of_all(api, &asked.parameters).await,
         Route::Submit => submit::submit(api, asked).await,
         Route::Resubmit(job) => submit::resubmit(api, *job, asked).await,
+        Route::Upgrade(job) => upgrades::status(api, *job).await,
+        Route::UpgradeBasis(job) => upgrades::basis(api, *job, asked).await,
+        Route::Rollback(job) => upgrades::roll_back(api, *job, asked).await,
+        Route::Rows(job) => rows::sample(api, *job, &asked.parameters).await,
         Route::DrainWorker(name) => workers::drain(api, name, asked).await,
         Route::Job(job, part) => jobs::job(api, *job, *part, &asked.parameters).await,
         Route::Snapshots(job, part) => checkpoints::snapshots(api, *job, *part, asked).await,

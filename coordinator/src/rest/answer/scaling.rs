@@ -12,6 +12,7 @@ use serde::Deserialize;
 use super::checkpoints::{begin, begun, operation_id};
 use super::jobs::of_job;
 use super::{Asked, accepted, body, json_body};
+use crate::journal::raft::SCALING_REVISION;
 use crate::machine::{Bounds, OperationId};
 use crate::rest::api::Api;
 use crate::rest::body::{self as bodies, Body};
@@ -51,9 +52,9 @@ async fn settings(api: &Api, job: JobId) -> Result<(Arc<JobGraph>, ScalingSettin
 }
 
 /// Refuses a request whose event a member of the group could not read.
-pub(super) async fn check_versions(api: &Api) -> Result<(), ApiError> {
+pub(super) async fn check_versions(api: &Api, revision: u32) -> Result<(), ApiError> {
     let Some(group) = &api.services.group else { return Ok(()) };
-    match group.outdated().await {
+    match group.outdated(revision).await {
         Some(member) => Err(ApiError::new(
             StatusCode::CONFLICT,
             format!("The coordinator at {member} is too old for this; upgrade it first."),
@@ -160,7 +161,7 @@ async fn change(
         true => fit(graph, &bounds, slots).unwrap_or_else(nearest),
     };
     if keeps_bounds {
-        check_versions(api).await?;
+        check_versions(api, SCALING_REVISION).await?;
     }
     let other = graph.vertices.iter().zip(wanted).filter(|(vertex, wanted)| vertex.parallelism != *wanted);
     let other: BTreeMap<VertexId, u32> = other.map(|(vertex, wanted)| (vertex.id, wanted)).collect();

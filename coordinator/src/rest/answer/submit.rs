@@ -8,7 +8,7 @@ use actix_web::http::{StatusCode, header};
 use flott_schema::config::options;
 use flott_schema::error::Error;
 use flott_schema::ids::JobId;
-use flott_schema::job::{JobSpec, SUBMISSION_KEY, Submission};
+use flott_schema::job::{JobSpec, SUBMISSION_KEY, Submission, UPGRADE_KEY};
 use flott_schema::snapshot::RestoreFrom;
 use flott_schema::{fitting, uids, wire};
 use flott_storage::{Storage, manifest};
@@ -18,7 +18,7 @@ use serde_json::json;
 use super::jobs::of_job;
 use super::{Asked, json_body, whole_body, with_status};
 use crate::rest::api::Api;
-use crate::rest::audit::is_about;
+use crate::rest::audit::{is_about, note_submission};
 use crate::rest::body::Body;
 use crate::rest::error::ApiError;
 use crate::scaling::ScalingSettings;
@@ -100,9 +100,9 @@ pub(super) async fn submit(api: &Api, mut asked: Asked<'_>) -> Result<HttpRespon
         // Reject before doing any work.
         return Err(CoordinatorError::TooLarge { size_bytes: body.len(), max_bytes: EVENT_BYTES_MAX }.into());
     }
-    let Submission { job, spec } = wire::from_bytes(&body)
+    let Submission { job, mut spec } = wire::from_bytes(&body)
         .map_err(|error| ApiError::bad_request(format!("The submission cannot be read: {error}")))?;
-    is_about(asked.request, format!("job {job} '{}'", spec.graph.name));
+    note_submission(asked.request, job, &mut spec);
     if spec.program.is_none() {
         return Err(ApiError::bad_request("The submission names no program that holds its operators"));
     }
@@ -111,8 +111,19 @@ pub(super) async fn submit(api: &Api, mut asked: Asked<'_>) -> Result<HttpRespon
         ScalingSettings::of(&spec, &api.options.configuration)?;
         Ok(spec)
     });
-    let spec = spec.map_err(|error| ApiError::bad_request(error.to_string()))?;
-    accept(api, job, spec).await
+    let mut spec = spec.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    match take_setting(&mut spec, UPGRADE_KEY).map(|order| serde_json::from_str(&order)) {
+        None => accept(api, job, spec).await,
+        Some(Ok(order)) => super::upgrades::begin(api, job, spec, order).await,
+        Some(Err(error)) => {
+            Err(ApiError::bad_request(format!("The order of the upgrade cannot be read: {error}")))
+        }
+    }
+}
+
+fn take_setting(spec: &mut JobSpec, key: &str) -> Option<String> {
+    let configuration = &mut spec.program.as_mut()?.configuration;
+    configuration.extract_if(.., |(other, _)| other == key).last().map(|(_, value)| value)
 }
 
 #[derive(Debug, Deserialize)]

@@ -13,6 +13,7 @@ use super::Body;
 use super::io::{Numbers, SilentWorker};
 use super::job::SlotWait;
 use super::subtask::Hosts;
+use super::suspects;
 use crate::checkpoints::Ledger;
 use crate::live::{TaskSamples, source_records};
 use crate::machine::{
@@ -224,13 +225,20 @@ fn bottleneck(edges: &[(usize, usize)], figures: &[VertexFigures]) -> Option<usi
 pub(in crate::rest) fn figures(job: &JobRecord, numbers: &Numbers, now_ms: u64) -> Body {
     let vertices = of_vertices(job, numbers);
     let bottleneck = bottleneck(&edges(job.graph()), &vertices).map(|place| vertices[place].id.clone());
-    Body::of(&json!({
+    let mut figures = json!({
         "now": now_ms,
         "restarts": job.restarts(),
         "bottleneck": bottleneck,
         "vertices": vertices,
         "edges": of_edges(job, numbers),
-    }))
+    });
+    if let Some(holder) = suspects::watermark_holder(job, numbers) {
+        figures["watermark-holder"] = json!(holder);
+    }
+    if let keys @ [_, ..] = &suspects::frequent_keys(job, numbers)[..] {
+        figures["frequent-keys"] = json!(keys);
+    }
+    Body::of(&figures)
 }
 
 /// The columns of [`subtask_figures`].
@@ -322,6 +330,9 @@ struct JobHealth<'a> {
     /// The latest failure.
     failure: Option<Failure<'a>>,
     checkpoints: CheckpointHealth<'a>,
+    /// Only if the last one has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    scheduled_savepoints: Option<SavepointHealth<'a>>,
     bottleneck: Option<Bottleneck<'a>>,
     /// Running tasks with recent statistics.
     tasks_heard: usize,
@@ -341,6 +352,13 @@ struct Prefetch {
     purpose: &'static str,
     total_bytes: u64,
     missing_bytes: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct SavepointHealth<'a> {
+    failed_in_a_row: usize,
+    last_failure: &'a str,
 }
 
 #[derive(Serialize)]
@@ -425,6 +443,10 @@ impl<'a> JobHealth<'a> {
                 last_failure: reason.filter(|_| failed_in_a_row > 0),
                 storage_unavailable_since: outage.map(|outage| outage.since.wall_ms),
             },
+            scheduled_savepoints: checkpoints.failed_scheduled().next().map(|reason| SavepointHealth {
+                failed_in_a_row: checkpoints.failed_scheduled().count(),
+                last_failure: shortened(reason),
+            }),
             prefetch: ledger.prefetch(job.id()).map(|(progress, is_awaited)| Prefetch {
                 purpose: if is_awaited { "RESCALE" } else { "STANDBY" },
                 total_bytes: progress.total_bytes,

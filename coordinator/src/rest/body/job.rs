@@ -19,6 +19,7 @@ use super::jobs::SCHEDULER;
 use super::throwable::throwable;
 use super::times::{Span, Timestamps};
 use crate::machine::{JobOutcome, JobRecord, Launches};
+use crate::sql_description::planner_settings;
 use crate::sql_description::{DESCRIPTION_KEY, SQL_KEY, SqlDescription};
 
 #[derive(Serialize)]
@@ -43,6 +44,9 @@ struct JobDetail<'a> {
     status_counts: VertexCounts,
     plan: Plan,
     pending_operators: u32,
+    /// Flott extension: the user who has started it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    owner: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     slot_wait: Option<SlotWait>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -110,6 +114,7 @@ pub(in crate::rest) fn detail(job: &JobRecord, launches: &Launches, numbers: &Nu
         status_counts: VertexCounts::of(job.vertices().iter().map(|vertex| state_of(vertex.counts()))),
         plan: plan(job),
         pending_operators: 0,
+        owner: job.setting(flott_schema::job::OWNER_KEY),
         workers_on_demand: job.slot_wait().and_then(|_| OnDemand::of(launches)),
         slot_wait: job.slot_wait().map(SlotWait::from),
     };
@@ -137,7 +142,9 @@ pub(in crate::rest) fn job_config(job: &JobRecord) -> Body {
     // These are not the user's settings; `sql` shows what they hold.
     let configuration = configuration.filter(|(key, _)| !key.starts_with(SQL_KEY) && key != DESCRIPTION_KEY);
     let masked = |key: &str, value: &str| flott_schema::config::masked_value(key, value).into_owned();
-    let set = configuration.clone().map(|(key, value)| (key.clone(), masked(key, value)));
+    let planning = planner_settings(job);
+    let of_tables = planning.iter().filter(|(key, _)| key.starts_with("table."));
+    let set = configuration.clone().chain(of_tables).map(|(key, value)| (key.clone(), masked(key, value)));
     // As in Flink, show job parameters under their own names. Unparsable values are shown verbatim.
     let pairs = configuration.map(|(key, value)| format!("{key}={value}"));
     let parameters =

@@ -25,7 +25,7 @@ const SERIALIZABLE: u8 = 0x02;
 const WRITES_MORE: u8 = 0x01;
 
 /// `{class, stack-trace, serialized-throwable}`. `trace` begins with the class and the message.
-pub(super) fn throwable(class: &str, trace: &str) -> Value {
+pub(in crate::rest) fn throwable(class: &str, trace: &str) -> Value {
     let first = trace.lines().next().unwrap_or_default();
     // Java prepends the class again.
     let message = first.strip_prefix(class).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(first);

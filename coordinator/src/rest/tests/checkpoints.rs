@@ -71,7 +71,10 @@ impl Played {
 
     /// Acknowledges the checkpoint for up to `count` tasks.
     async fn hand_in(&self, checkpoint: u64, count: usize) {
-        let job = JobId(NUMBER);
+        self.hand_in_for(JobId(NUMBER), checkpoint, count).await;
+    }
+
+    async fn hand_in_for(&self, job: JobId, checkpoint: u64, count: usize) {
         let record = self.cluster.handle.status(job).await.unwrap();
         let tasks = record.vertices().iter().flat_map(|vertex| vertex.tasks()).take(count);
         for (number, task) in (1..).zip(tasks) {
@@ -330,4 +333,39 @@ async fn requirements_name_every_vertex_and_change_the_parallelism() {
     played.golden("rescaling_completed", &played.path(&format!("rescaling/{trigger}"))).await;
     // A repeated request gets the same response.
     assert_eq!(put(numbered).await.json()["request-id"], json!(trigger));
+}
+
+#[tokio::test]
+async fn a_failed_job_is_replaced_and_the_old_program_comes_back() {
+    let played = Played::start().await;
+    let (cluster, old) = (&played.cluster, JobId(0xb));
+    played.golden("rows", &played.path("rows?limit=5")).await;
+    played.golden("upgrade_basis", &played.path("upgrade/basis")).await;
+    let refused = played.call("POST", &played.path("rollback"), json!({ "jobId": old.to_string() })).await;
+    assert!(refused.status == 409 && refused.error().contains("has replaced no other"), "{refused:?}");
+    cluster.fail(NUMBER, 0).await;
+    cluster.report(NUMBER, TaskState::Canceled, None).await;
+
+    let mut spec = JobSpec::clone(cluster.handle.status(JobId(NUMBER)).await.unwrap().spec());
+    let order = json!({ "replaces": JobId(NUMBER).to_string() }).to_string();
+    spec.program.as_mut().unwrap().configuration.push((flott_schema::job::UPGRADE_KEY.into(), order));
+    let submission =
+        flott_schema::wire::to_bytes(&flott_schema::job::Submission { job: JobId(0xd), spec }).unwrap();
+    for _ in 0..2 {
+        let accepted = cluster
+            .send("POST", "/jobs", &[("content-type", "application/x-flott-submission")], &submission)
+            .await;
+        assert_eq!(accepted.status, 202, "{accepted:?}");
+    }
+    cluster.report(0xd, TaskState::Running, None).await;
+    played.golden("upgrade", &played.path("upgrade")).await;
+    played.golden("upgrade_basis_replaced", &played.path("upgrade/basis")).await;
+
+    let (new, trigger) = (format!("/jobs/{}", JobId(0xd)), "1".repeat(32));
+    played.call("POST", &format!("{new}/checkpoints"), json!({ "triggerId": trigger })).await;
+    played.hand_in_for(JobId(0xd), 1, usize::MAX).await;
+    played.outcome(&format!("{new}/checkpoints/{trigger}")).await;
+    assert_eq!(cluster.call("GET", &played.path("upgrade")).await.json()["stage"], "DONE");
+    let accepted = played.call("POST", &format!("{new}/rollback"), json!({ "jobId": old.to_string() })).await;
+    check("rollback", &format!("POST {new}/rollback"), accepted.status, accepted.json());
 }

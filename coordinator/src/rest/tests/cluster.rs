@@ -107,6 +107,12 @@ impl ReadStats for Played {
 }
 
 impl AskWorkers for Played {
+    fn sample_rows(&self, _: WorkerId, _: JobId, _: String) -> BoxFuture<'static, Result<String>> {
+        let sample = r#"{"operator": "Calc[1]", "operators": ["Scan[0]", "Calc[1]"], "columns": ["word", "note"], "emitted": 3,
+            "rows": [{"kind": "+I", "values": ["a", null]}]}"#;
+        Box::pin(async { Ok(sample.into()) })
+    }
+
     fn fetch_result(&self, _: WorkerId, _: JobId, _: u64) -> BoxFuture<'static, Result<ResultPiece>> {
         Box::pin(async { Ok(ResultPiece { bytes: b"rows".into(), next: 4, is_last: false }) })
     }

@@ -22,7 +22,7 @@ const SUBMISSION: (&str, &str) = ("content-type", "application/x-flott-submissio
 #[tokio::test]
 async fn each_role_may_do_its_share_and_changes_are_noted() {
     let mut text = String::new();
-    let [see, operate, administer] = Role::ALL.map(|role| {
+    let [see, _, operate, administer] = Role::ALL.map(|role| {
         let (more, token) = people::add(&text, &format!("may-{role}"), role).unwrap();
         text = more;
         format!("Bearer {token}")
@@ -88,7 +88,7 @@ async fn each_role_may_do_its_share_and_changes_are_noted() {
 
 #[tokio::test]
 async fn the_audit_log_is_for_administrators_and_is_not_the_log_of_the_process() {
-    let (text, see) = people::add("", "ada", Role::See).unwrap();
+    let (text, ada) = people::add("", "ada", Role::Operate).unwrap();
     let (logs, users) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
     std::fs::write(users.path(), text).unwrap();
     let audits = ["flott-audit.log", "flott-audit.log.1", "changes.log"];
@@ -107,12 +107,57 @@ async fn the_audit_log_is_for_administrators_and_is_not_the_log_of_the_process()
     let ask = async |token: &str, path: &str| {
         cluster.send("GET", path, &[("authorization", &format!("Bearer {token}"))], b"").await
     };
-    assert_eq!(ask(&see, "/jobmanager/log").await.body, "flott-coordinator.log");
+    assert_eq!(ask(&ada, "/jobmanager/log").await.body, "flott-coordinator.log");
     for name in audits {
         let path = format!("/jobmanager/logs/{name}");
         assert_eq!(ask("correct-horse", &path).await.body, name);
-        assert_eq!(ask(&see, &path).await.status, 403);
-        assert_eq!(ask(&see, &format!("/taskmanagers/host1:9100-abc/logs/{name}")).await.status, 403);
+        assert_eq!(ask(&ada, &path).await.status, 403);
+        assert_eq!(ask(&ada, &format!("/taskmanagers/host1:9100-abc/logs/{name}")).await.status, 403);
+    }
+}
+
+#[tokio::test]
+async fn data_needs_more_than_the_roles_see_and_sql() {
+    let (text, see) = people::add("", "ada", Role::See).unwrap();
+    let (text, sql) = people::add(&text, "bob", Role::Sql).unwrap();
+    let users = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(users.path(), text).unwrap();
+    let people = Some(People::open(users.path()).unwrap());
+    let mut cluster =
+        Cluster::start(RestOptions { token: Token::new("correct-horse").unwrap(), people, ..options() })
+            .await;
+    cluster.worker(1, 8).await;
+    cluster.submit(1, 2, RestartStrategy::None).await;
+    cluster.fail(1, 0).await;
+    cluster.report(1, flott_schema::control::TaskState::Canceled, None).await;
+    let ask = async |token: &str, path: &str| {
+        cluster.send("GET", path, &[("authorization", &format!("Bearer {token}"))], b"").await
+    };
+    let (job, message) =
+        (JobId(1), ask("correct-horse", "/jobs/health").await.json()["jobs"][0]["failure"]["message"].take());
+    let message = message.as_str().unwrap().rsplit(['"', '\n']).max_by_key(|part| part.len()).unwrap();
+    for token in [&see, &sql] {
+        for path in [
+            "/jobs/health".into(),
+            format!("/jobs/{job}/exceptions"),
+            format!("/jobs/{job}/execution-result"),
+            format!("/applications/{job}/exceptions"),
+        ] {
+            let (whole, redacted) = (ask("correct-horse", &path).await, ask(token, &path).await);
+            assert!(whole.body.contains(message) && !redacted.body.contains(message), "{redacted:?}");
+            assert!(
+                redacted.status == 200 && redacted.body.contains("needs the role 'operate'"),
+                "{redacted:?}"
+            );
+        }
+        for path in [
+            "/jobmanager/log".into(),
+            "/taskmanagers/host1:9100-abc/stdout".into(),
+            format!("/jobs/{job}/rows"),
+            format!("/jobs/{job}/upgrade/basis"),
+        ] {
+            assert_eq!(ask(token, &path).await.status, 403, "{path}");
+        }
     }
 }
 

@@ -5,13 +5,14 @@
 //!
 //! * `worker`: a simulated worker; `launcher`: starts workers; `faults`: injected faults; `snapshots`: job
 //!   snapshots
-//! * `random`: random choices; `seen`: coverage across all seeds
+//! * `upgrades`: replacing jobs; `random`: random choices; `seen`: coverage across all seeds
 
 mod faults;
 mod launcher;
 mod random;
 mod seen;
 mod snapshots;
+mod upgrades;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -118,6 +119,9 @@ struct World {
     snapshots: Snapshots,
     /// Every fifth simulation starts workers on demand.
     launcher: Option<SimLauncher>,
+    /// Every third simulation upgrades jobs.
+    upgrades: bool,
+    heirs: upgrades::Heirs,
 }
 
 impl World {
@@ -139,6 +143,8 @@ impl World {
             said: Vec::new(),
             snapshots: Snapshots::default(),
             launcher: seed.is_multiple_of(5).then(SimLauncher::new),
+            upgrades: seed.is_multiple_of(3),
+            heirs: BTreeMap::new(),
         }
     }
 
@@ -161,6 +167,8 @@ impl World {
             31..35 => self.request_snapshot(),
             35 if self.random.percent(50) => self.fail_snapshot(),
             36 if self.faults => self.work_in_peace(),
+            37..40 if self.upgrades => self.request_upgrade(),
+            40 if self.upgrades => self.apply(Event::UpgradeDue { at_ms: self.now_ms }),
             _ => {
                 if let Some(worker) = self.random.pick(self.workers.keys().copied()) {
                     self.run_worker(worker);
@@ -192,6 +200,7 @@ impl World {
     fn perform(&mut self, effect: Effect) {
         match effect {
             Effect::JobStateChanged { job, state, .. } => {
+                self.note_heir(job);
                 let before = match self.jobs.get_mut(&job) {
                     Some(life) => std::mem::replace(&mut life.state, state),
                     None => panic!("state of an unknown job"),
@@ -386,7 +395,9 @@ impl World {
             assert!(job.state().is_terminal(), "job {id} is {} for ever", job.state().word());
             assert_eq!(life.outcome, job.outcome(), "what was told of job {id} is what is known");
             match &life.outcome {
-                Some(JobOutcome::Canceled) => assert!(life.cancelled, "job {id} was cancelled by nobody"),
+                Some(JobOutcome::Canceled) => {
+                    assert!(life.cancelled || job.successor().is_some(), "job {id} was cancelled by nobody")
+                }
                 outcome if life.cancelled => panic!("job {id} was cancelled, and ended {outcome:?}"),
                 Some(JobOutcome::Failed(_)) => assert!(life.harmed, "job {id} failed, and nothing harmed it"),
                 _ => {}

@@ -37,6 +37,8 @@ pub(super) struct Seen {
     pub(super) snapshots: [u32; 6],
     /// Workers on demand: started, refused, released, killed.
     pub(super) launches: [u32; 4],
+    /// Done, rolled back, abandoned.
+    pub(super) upgrades: [u32; 3],
 }
 
 impl Seen {
@@ -65,6 +67,7 @@ impl Seen {
                 job.exceptions().latest().map(|one| one.concurrent.len()).sum::<usize>();
         }
         self.ignored.push(world.state.ignored());
+        self.upgrades.iter_mut().zip(world.assert_upgrades_at_rest()).for_each(|(sum, count)| *sum += count);
         let one = &world.snapshots;
         let counts = [one.completed, one.failed, one.restored, one.stopped, one.rescaled, one.refused];
         self.snapshots.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
@@ -80,6 +83,7 @@ impl Seen {
         assert!(any(|ignored| ignored.stale_attempt) && any(|ignored| ignored.impossible_transition));
         assert!(any(|ignored| ignored.repeated) && any(|ignored| ignored.overtaken));
         assert!(self.snapshots.iter().all(|count| *count > 20), "{:?}", self.snapshots);
+        assert!(self.upgrades.iter().all(|count| *count > 10), "{:?}", self.upgrades);
         assert!(self.launches.iter().all(|count| *count > 20), "{:?}", self.launches);
         assert!(any(|ignored| ignored.refused_checkpoint) && any(|ignored| ignored.stale_checkpoint));
         assert!(any(|ignored| ignored.stale_slot_wait) && any(|ignored| ignored.stale_restart_delay));

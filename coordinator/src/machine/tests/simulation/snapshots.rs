@@ -32,6 +32,18 @@ pub(super) struct Snapshots {
     pub(super) restored: u32,
 }
 
+impl Snapshots {
+    /// Makes a job's newest snapshot the first of its heir.
+    pub(super) fn pass_on(&mut self, old: JobId, heir: JobId) {
+        let newest = self
+            .restorable
+            .get(&old)
+            .and_then(BTreeMap::last_key_value)
+            .map(|(id, folder)| (*id, folder.clone()));
+        self.restorable.insert(heir, newest.into_iter().collect());
+    }
+}
+
 impl World {
     /// A user requests a snapshot, or the interval expires.
     pub(super) fn request_snapshot(&mut self) {
