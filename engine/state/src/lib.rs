@@ -54,7 +54,7 @@ pub use options::{Backend, CACHE_BYTES, FOLDER_PREFIX, StateOptions, TaskIdentit
 pub use prefetch::{Prefetch, Progressed};
 pub use restored::{check_operators, enumerator_state};
 pub use service::StateService;
-pub use show::each_row;
+pub use show::{OpenPart, each_row};
 pub use snapshot::{ChannelFrames, Done, SnapshotTarget, TaskExtras};
 pub use task::{FetchedTask, TaskBackend};
 

@@ -79,6 +79,11 @@ impl RowSource {
         result.at(|| self.from.to_string())
     }
 
+    /// None of a database.
+    pub(crate) fn into_files(self) -> Vec<RowsFile> {
+        if let Rows::Files(files) = self.rows { files } else { Vec::new() }
+    }
+
     /// The number of sorted runs. Their keys are disjoint.
     pub(crate) fn runs(&self) -> usize {
         match &self.rows {

@@ -33,4 +33,5 @@ pub mod stateful;
 mod testing;
 pub mod unnest;
 pub mod upserts;
+pub mod view;
 pub mod window;

@@ -9,6 +9,7 @@ mod long;
 mod short;
 #[cfg(test)]
 mod tests;
+mod view;
 
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;

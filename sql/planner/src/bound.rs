@@ -68,6 +68,7 @@ impl Planner<'_> {
     /// Inserts as one job, which reads each table once. Each comes with whether it is an `INSERT OVERWRITE`.
     pub fn bind_writes<'i>(&self, writes: impl IntoIterator<Item = (&'i Insert, bool)>) -> Result<Bound> {
         let (mut binder, mut sinks, mut overwritten) = (Binder::new(self), Vec::new(), Vec::new());
+        binder.sends_letters = self.settings.dead_letter_table.is_some();
         for (insert, overwrites) in writes {
             overwritten.extend(overwrites.then_some(sinks.len()));
             sinks.push(binder.insert(insert, overwrites)?);
@@ -85,6 +86,10 @@ impl Planner<'_> {
                     "a job that overwrites a table can write it only once: use UNION ALL, or separate statements",
                 );
             }
+        }
+        if let Some(table) = &self.settings.dead_letter_table {
+            let letters = binder.dead_letters(table, &sinks)?;
+            sinks.push(letters);
         }
         let (sinks, rels) = sinks.into_iter().unzip();
         Ok(Bound { rels, sinks, settings: self.settings.clone() })

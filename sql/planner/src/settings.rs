@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::former::{Feature, Generation};
 
 /// For suggestions. The batch size is a setting of the session.
-const KEYS: [&str; 19] = [
+const KEYS: [&str; 21] = [
+    "table.exec.dead-letter.table",
+    "table.exec.dead-letter.max-per-minute",
     "table.exec.sink.type-length-enforcer",
     "table.exec.sink.nested-constraint-enforcer",
     "table.exec.pattern.max-partial-matches",
@@ -82,6 +84,12 @@ pub struct PlannerSettings {
     pub max_partial_matches: Option<usize>,
     /// The most rows, or matches, that one key holds for a pattern.
     pub max_pattern_rows: Option<usize>,
+    /// The table that gets the rows which would otherwise fail the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_table: Option<String>,
+    /// More dead letters within a minute fail the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_dead_letters: Option<usize>,
     /// Copies rows for each window in front of distinct counts, grouping sets and projections.
     #[serde(default = "in_older_plans")]
     pub has_former_windows: bool,
@@ -186,6 +194,10 @@ impl PlannerSettings {
         };
         match key {
             "table.exec.pattern.max-partial-matches" => self.max_partial_matches = Some(count()?),
+            "table.exec.dead-letter.table" => {
+                self.dead_letter_table = Some(value.trim().into()).filter(|name: &String| !name.is_empty())
+            }
+            "table.exec.dead-letter.max-per-minute" => self.max_dead_letters = Some(count()?),
             "table.exec.pattern.max-rows" => self.max_pattern_rows = Some(count()?),
             "table.local-time-zone" if value == "default" => self.zone = ZoneId::UTC,
             "table.local-time-zone" => self.zone = value.parse().map_err(invalid)?,

@@ -198,7 +198,7 @@ fn strategy(
     }
     let Some(watermark) = watermark else { return Ok(WatermarkStrategy::no_watermarks()) };
     let program = Program::new(None, std::slice::from_ref(watermark), settings.zone)?;
-    // The monotonous strategy subtracts one again. A strategy cannot fail; `Check` reports errors.
+    // The monotonous strategy subtracts one again. A strategy cannot fail; the scan reports errors.
     let mut strategy = WatermarkStrategy::monotonous().with_timestamp(move |batch: &ChangeBatch| {
         let max = program.run(batch, wall_clock_ms()).ok().and_then(|result| {
             let times = result.columns()[0].as_primitive::<TimestampMillisecondType>();

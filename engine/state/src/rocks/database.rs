@@ -64,7 +64,17 @@ impl Database {
 
     /// Opens a database read-only.
     pub(crate) fn open_to_read(directory: &Path, tuning: &Tuning) -> Result<Self> {
-        let options = tuning.options().clone();
+        Self::read_only(directory, tuning.options().clone())
+    }
+
+    /// Like `open_to_read`, and keeps all files open, so that they may be deleted meanwhile.
+    pub(crate) fn open_pinned(directory: &Path, tuning: &Tuning) -> Result<Self> {
+        let mut options = tuning.options().clone();
+        options.set_max_open_files(-1);
+        Self::read_only(directory, options)
+    }
+
+    fn read_only(directory: &Path, options: Options) -> Result<Self> {
         let families = [(COLUMN_FAMILY, options.clone())];
         let database = DB::open_cf_with_opts_for_read_only(&options, directory, families, false);
         Self::of(database, directory, options, Arc::default())

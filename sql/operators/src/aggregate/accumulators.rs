@@ -179,6 +179,19 @@ impl Accumulators {
         }
     }
 
+    /// Writes a value of `old`, whose calls are the first of these, with empty cells for the others.
+    pub(super) fn extend(&self, old: &Accumulators, value: &[u8], to: &mut Vec<u8>) {
+        to.clone_from(&self.empty);
+        to[..old.fixed_bytes].copy_from_slice(&value[..old.fixed_bytes]);
+        for (_, cell) in &old.calls {
+            if let Cell::Encoded(part) = *cell {
+                self.set_part(to, part, old.part(value, part).1);
+            }
+        }
+        self.set_open_part(to, old.open_part(value));
+        to.extend_from_slice(old.generation(value));
+    }
+
     /// The accumulators of no rows.
     pub fn empty(&self) -> &[u8] {
         &self.empty

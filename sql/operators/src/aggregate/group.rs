@@ -13,13 +13,16 @@ use serde::{Deserialize, Serialize};
 
 use super::accumulators::Accumulators;
 use super::distinct::Distinct;
+use super::extension::{Extended, Extension, StoredCalls};
 use super::extremes::{Extremes, Touched};
 use super::function::Call;
+use super::stored::OpenCalls;
 use super::stored::Stored;
 use crate::row::token::{NULL, items, put_bytes, put_int};
 use crate::row::{Output, is_added};
 use crate::state::{Budget, Clock, Deadlines, Emit, Keys, Maxima, RecordTable, RowsByKey, Ttl, pieces};
 use crate::stateful::{Repeating, Spec, Stateful};
+use crate::view::View;
 
 /// Emits the keys, then the results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,6 +41,7 @@ struct Grouping {
     repeats: bool,
     accumulators: Accumulators,
     groups: RecordTable,
+    stored_calls: StoredCalls,
     distinct: Vec<Distinct>,
     extremes: Vec<Extremes>,
     states: Option<Stored>,
@@ -54,33 +58,68 @@ struct Grouping {
 
 impl Spec for Group {
     fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        self.start(ctx, false, ttl)
+        self.start(ctx, false, None, ttl)
     }
 }
 
 /// Only upserts are repeated.
 impl Spec for Repeating<Group> {
     fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        self.0.start(ctx, self.0.emit == Emit::Changes { with_before: false }, ttl)
+        self.0.start(ctx, self.0.emit == Emit::Changes { with_before: false }, None, ttl)
+    }
+}
+
+impl Spec for Extended<Group> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+        let repeats = self.repeats && self.spec.emit == Emit::Changes { with_before: false };
+        self.spec.start(ctx, repeats, Some(self.first_calls), ttl)
     }
 }
 
 impl Group {
-    fn start(&self, ctx: &OperatorContext, repeats: bool, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    /// Each group with its results so far.
+    pub fn view(&self) -> View {
+        let (accumulators, retracts) = (Accumulators::new(&self.calls, self.retracts), self.retracts);
+        View::new(self.keys, self.output.clone(), move |group, emit| {
+            let open = OpenCalls::of_groups(&accumulators, retracts)?;
+            group.records("groups", &mut |key, value| {
+                emit(&[key, &open.results_of(&accumulators, group, (key, value))?])
+            })
+        })
+    }
+
+    fn start(
+        &self,
+        ctx: &OperatorContext,
+        repeats: bool,
+        first_calls: Option<usize>,
+        ttl: Ttl,
+    ) -> Result<Box<dyn Stateful>> {
         let (distinct, ttl_ms, mut generation) = (Distinct::plan(&self.calls), self.emit.ttl_ms(ttl), [0]);
         let budget = Budget::default().expiring(ttl_ms);
         let accumulators = Accumulators::new(&self.calls, self.retracts);
+        let stored_calls = StoredCalls::open(ctx, first_calls, self.calls.len())?;
+        let mut groups = RecordTable::open(ctx, "groups", &budget)?;
+        if let Some(fewer) = stored_calls.fewer {
+            let (old, open) = (
+                Accumulators::new(&self.calls[..fewer], self.retracts),
+                OpenCalls::of_groups(&accumulators, self.retracts)?,
+            );
+            let extension = Extension::new(old, &accumulators, open)?;
+            groups.rewrite(ctx, |value, to| extension.apply(value, to))?;
+        }
         Ok(Box::new(Grouping {
+            stored_calls,
             ctx: ctx.clone(),
             spec: self.clone(),
             repeats,
-            groups: RecordTable::open(ctx, "groups", &budget)?,
+            groups,
             distinct: distinct
                 .into_iter()
                 .map(|one| Distinct::open(ctx, one, self.retracts, &budget))
                 .collect::<Result<_>>()?,
             extremes: Extremes::open_all(ctx, self, &budget, ttl_ms)?,
-            states: Stored::of_groups(ctx, &accumulators, self.retracts, &budget)?,
+            states: Stored::open(ctx, OpenCalls::of_groups(&accumulators, self.retracts)?, &budget)?,
             accumulators,
             expires: ttl_ms.is_some(),
             saved: Maxima::open(ctx, "groups.generation".into(), &mut generation)?,
@@ -315,6 +354,7 @@ impl Stateful for Grouping {
         self.distinct.iter_mut().try_for_each(Distinct::freeze)?;
         self.states.iter_mut().try_for_each(Stored::freeze)?;
         self.groups.freeze()?;
+        self.stored_calls.freeze()?;
         self.deadlines.freeze()?;
         self.clock.freeze()
     }

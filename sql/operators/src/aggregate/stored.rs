@@ -15,8 +15,10 @@ use super::function::Call;
 use super::functions::{open, open_merging};
 use crate::row::token::{NULL, put_bytes, put_int, take_bytes, take_null};
 use crate::state::{Budget, RecordTable};
+use crate::view::KeyGroup;
 
 const VERSION: u8 = 1;
+const LARGE: &str = "large-states";
 const INLINE_BYTES_MAX: usize = if cfg!(test) { 96 } else { 1024 };
 /// A larger buffer is not kept for the next batch.
 const KEPT_BYTES_MAX: usize = 4 * INLINE_BYTES_MAX;
@@ -34,6 +36,11 @@ pub(super) fn entries(part: &[u8]) -> Result<impl Iterator<Item = (&[u8], Option
     }))
 }
 
+/// A part with further entries.
+pub(super) fn with_entries(part: &[u8], entries: &[u8]) -> Vec<u8> {
+    [if part.is_empty() { &[VERSION][..] } else { part }, entries].concat()
+}
+
 struct OpenCall {
     at: usize,
     argument: Option<usize>,
@@ -48,6 +55,48 @@ impl OpenCalls {
     /// For slices and sessions.
     pub fn merging(accumulators: &Accumulators) -> Result<Self> {
         Self::new(accumulators, open_merging)
+    }
+
+    /// For `GROUP BY`, which finds distinct values itself.
+    pub fn of_groups(accumulators: &Accumulators, retracts: bool) -> Result<Self> {
+        Self::new(accumulators, |call| open(&Call { is_distinct: false, ..call.clone() }, retracts))
+    }
+
+    /// The entries for no rows, of all calls but the first ones.
+    pub(super) fn empty_entries(&self, skipped: usize) -> Result<Vec<u8>> {
+        let mut entries = Vec::new();
+        for call in self.0.iter().skip(skipped) {
+            call.aggregate.results(&[&[]], &mut entries)?;
+            put_bytes(&[], &mut entries);
+        }
+        Ok(entries)
+    }
+
+    /// The encoded results of a value in a snapshot, which may lack those of the open calls.
+    pub fn results_of(
+        &self,
+        accumulators: &Accumulators,
+        group: &KeyGroup<'_>,
+        (key, value): (&[u8], &[u8]),
+    ) -> Result<Vec<u8>> {
+        let (mut value, mut part, mut row) = (value.to_vec(), vec![VERSION], Vec::new());
+        for ((number, call), (result, state)) in
+            (0..).zip(&self.0).zip(entries(accumulators.open_part(&value))?)
+        {
+            let mut apart = key.to_vec();
+            put_int(number, &mut apart);
+            match result {
+                [] => {
+                    let state =
+                        state.map_or_else(|| group.record(LARGE, &apart), |state| Ok(state.into()))?;
+                    call.aggregate.results(&[&state], &mut part)?;
+                }
+                _ => put_bytes(result, &mut part),
+            }
+            part.push(NULL);
+        }
+        accumulators.set_open_part(&mut value, &part);
+        accumulators.results(&value, &mut row).map(|()| row)
     }
 
     fn new(accumulators: &Accumulators, open: impl Fn(&Call) -> Result<Box<dyn Aggregate>>) -> Result<Self> {
@@ -126,23 +175,12 @@ pub struct Stored {
 }
 
 impl Stored {
-    /// For `GROUP BY`, which finds distinct values itself.
-    pub fn of_groups(
-        ctx: &OperatorContext,
-        accumulators: &Accumulators,
-        retracts: bool,
-        budget: &Budget,
-    ) -> Result<Option<Self>> {
-        let plain = |call: &Call| open(&Call { is_distinct: false, ..call.clone() }, retracts);
-        Self::open(ctx, OpenCalls::new(accumulators, plain)?, budget)
-    }
-
     /// `None` without calls.
     pub fn open(ctx: &OperatorContext, calls: OpenCalls, budget: &Budget) -> Result<Option<Self>> {
         if calls.is_empty() {
             return Ok(None);
         }
-        let large = RecordTable::open(ctx, "large-states", budget)?.sparing_large_values();
+        let large = RecordTable::open(ctx, LARGE, budget)?.sparing_large_values();
         Ok(Some(Stored { calls, large, apart: Vec::new() }))
     }
 

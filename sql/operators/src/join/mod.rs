@@ -15,6 +15,7 @@ mod streaming;
 mod temporal;
 #[cfg(test)]
 mod tests;
+mod view;
 mod window;
 
 pub use clocked::ClockedJoin;

@@ -37,7 +37,7 @@ pub fn entries_of<'a>(head: &Head, page: &'a [u8]) -> impl Iterator<Item = Entry
 }
 
 #[inline]
-fn put_key(id: i64, number: i64, to: &mut Vec<u8>) {
+pub fn put_key(id: i64, number: i64, to: &mut Vec<u8>) {
     put_int(id, to);
     put_int(number, to);
 }

@@ -11,8 +11,10 @@ mod pages;
 mod table;
 #[cfg(test)]
 mod tests;
+mod view;
 
 pub use format::{Cursor, entries, is_long, is_plain, put_entry};
 pub use identity::Identity;
 pub use pages::Pages;
 pub use table::Lists;
+pub use view::stored_rows;

@@ -65,7 +65,7 @@ fn put_item(order: &[u8], arrival: Option<i64>, put_row: impl FnOnce(&mut Vec<u8
     to.push(len.min(u8::MAX.into()) as u8);
 }
 
-fn row_of(item: &[u8]) -> &[u8] {
+pub(super) fn row_of(item: &[u8]) -> &[u8] {
     let (rest, len) = match item {
         [rest @ .., a, b, c, d, u8::MAX] => (rest, u32::from_le_bytes([*a, *b, *c, *d]) as usize),
         [rest @ .., len] => (rest, usize::from(*len)),

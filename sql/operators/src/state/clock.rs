@@ -11,6 +11,7 @@ use flott_schema::Result;
 
 use super::keys::Keys;
 use crate::aggregate::Accumulators;
+use crate::view::KeyGroup;
 
 const LIST: &str = "clock";
 
@@ -46,6 +47,15 @@ impl Clock {
             group.checked_sub(*start).is_some_and(|at| usize::from(at) < times.len())
         };
         Ok(!saved.is_empty() && !saved.iter().any(is_open))
+    }
+
+    /// The time of a key group in a snapshot.
+    pub fn stored(group: &KeyGroup<'_>) -> Result<i64> {
+        group.list(LIST).iter().try_fold(i64::MIN, |latest, item| {
+            let (start, times): (u16, Vec<i64>) = decode_value(item)?;
+            let own = group.number.checked_sub(start).and_then(|at| times.get(usize::from(at)));
+            Ok(own.filter(|time| **time != MAX_WATERMARK).map_or(latest, |time| latest.max(*time)))
+        })
     }
 
     /// The task's key groups.

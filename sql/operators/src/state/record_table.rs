@@ -31,7 +31,8 @@ use super::hash_index::HashIndex;
 use super::key_filter::KeyFilter;
 use super::stored::{Maxima, spec, split_group};
 use chunks::Chunks;
-use stamps::{NEVER, Stamps, restamp, split_stamp};
+pub use stamps::split_stamp;
+use stamps::{NEVER, Stamps, restamp, rewrite_rows};
 use writer::Writer;
 
 const VALUE_BYTES_MAX: usize = 1 << 30;
@@ -170,6 +171,26 @@ impl RecordTable {
         }
         table.backend = Some((state, id));
         Ok(table)
+    }
+
+    /// Converts all values of a table that has just been opened. Each keeps the time of its last write.
+    pub fn rewrite(&mut self, ctx: &OperatorContext, convert: impl Fn(&[u8], &mut Vec<u8>)) -> Result<()> {
+        let Some((state, table)) = self.backend.clone().filter(|(state, _)| state.can_fetch()) else {
+            for at in 0..self.entries.len() {
+                let entry = &mut self.entries[at];
+                convert(&std::mem::take(&mut entry.value), &mut entry.value);
+                entry.is_dirty = true;
+            }
+            self.dirty = None;
+            return Ok(());
+        };
+        let mut new = Vec::new();
+        rewrite_rows(&*state, table, &ctx.task, |piece, key, stored| {
+            let stamped = self.stamps.as_ref().map(|_| split_stamp(stored)).transpose()?;
+            convert(stamped.map_or(stored, |(value, _)| value), &mut new);
+            piece.push(key, &new, stamped.map(|(_, written_ms)| written_ms));
+            Ok(())
+        })
     }
 
     /// Keeps the large values of each batch for the next, even beyond the budget. That batch needed them all at once, and

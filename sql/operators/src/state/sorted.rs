@@ -20,6 +20,7 @@ use flott_schema::Result;
 
 use super::budget::Budget;
 use super::record_table::{KeyList, RecordTable};
+use crate::view::KeyGroup;
 pub use former::FormerBags;
 use page::{Child, Inner, LEAF, entries};
 pub use page::{Entry as Change, sort};
@@ -225,5 +226,33 @@ impl SortedBags {
     pub fn freeze(&mut self) -> Result<()> {
         self.roots.freeze()?;
         self.pages.freeze()
+    }
+}
+
+/// Visits the items of a top in a snapshot, in order. `root` is its key's value in the roots of the bags `name`.
+pub fn stored_top(
+    group: &KeyGroup<'_>,
+    name: &str,
+    root: &[u8],
+    limit: usize,
+    mut visit: impl FnMut(&[u8]) -> Result<()>,
+) -> Result<()> {
+    let (mut page, mut ids, mut left) = (root.to_vec(), Vec::new(), limit);
+    loop {
+        match page.split_first() {
+            Some((&LEAF, leaf)) => {
+                for item in
+                    entries(leaf).flat_map(|entry| (0..entry.count).map(move |_| entry.item)).take(left)
+                {
+                    visit(item)?;
+                    left -= 1;
+                }
+            }
+            Some(_) => ids
+                .extend(Vec::from_iter(Inner::of(&page).children().map(|child| child.id)).into_iter().rev()),
+            None => {}
+        }
+        let Some(id) = ids.pop().filter(|_| left > 0) else { return Ok(()) };
+        page = group.record(&format!("{name}.pages"), &pages::key_of(id, group.number))?;
     }
 }

@@ -157,6 +157,23 @@ impl TimeLog {
         }
     }
 
+    /// Converts all chunks.
+    pub fn rewrite(&mut self, convert: impl Fn(&[u8], &mut Vec<u8>)) -> Result<()> {
+        for group in 0..self.first.len() as u16 {
+            let mut next = self.first(group).map(key_of);
+            while let Some(from) = next {
+                let page;
+                (page, next) = self.page(group, &from, Some(i64::MAX))?;
+                for (key, chunk) in page {
+                    let mut new = Vec::new();
+                    convert(&chunk, &mut new);
+                    self.chunks.set(group, &key, Some(new))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Removes and returns a page of the earliest items up to a time.
     pub fn take(&mut self, group: u16, until: i64) -> Result<Vec<u8>> {
         let mut items = Vec::new();

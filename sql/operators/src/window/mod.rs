@@ -11,6 +11,7 @@ mod partials;
 mod session;
 mod shift;
 mod sliced;
+mod view;
 
 pub use assign::Assign;
 pub use grid::Grid;

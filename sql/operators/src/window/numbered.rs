@@ -22,16 +22,16 @@ const VERSION: u8 = 1;
 const LATE: u32 = u32::MAX;
 
 #[derive(Clone, Copy)]
-struct Session {
-    start: i64,
-    end: i64,
-    number: i64,
+pub(super) struct Session {
+    pub start: i64,
+    pub end: i64,
+    pub number: i64,
     /// The slot of its accumulators, once this batch has touched them.
     slot: Option<u32>,
 }
 
 /// Returns the time of the timer.
-fn read(value: &[u8], sessions: &mut Vec<Session>) -> Result<i64> {
+pub(super) fn read(value: &[u8], sessions: &mut Vec<Session>) -> Result<i64> {
     sessions.clear();
     let mut rest = match value {
         [] => return Ok(i64::MAX),

@@ -33,14 +33,14 @@ pub struct Sessions {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Session<'a> {
-    start: i64,
-    end: i64,
-    contents: &'a [u8],
+pub(super) struct Session<'a> {
+    pub start: i64,
+    pub end: i64,
+    pub contents: &'a [u8],
 }
 
 impl<'a> Session<'a> {
-    fn all(mut bytes: &'a [u8]) -> impl Iterator<Item = Self> {
+    pub fn all(mut bytes: &'a [u8]) -> impl Iterator<Item = Self> {
         std::iter::from_fn(move || {
             (!bytes.is_empty()).then(|| Session {
                 start: take_int(&mut bytes),

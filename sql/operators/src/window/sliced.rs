@@ -19,6 +19,7 @@ use super::grid::{Grid, encode_bounds};
 use super::partials::{Partials, Wanted};
 use super::shift::{Shift, WallClock};
 use crate::aggregate::{Accumulators, Call};
+use crate::aggregate::{Extended, Extension, OpenCalls, StoredCalls};
 use crate::row::token::{pairs, put_bytes, take_int};
 use crate::row::{Output, times};
 use crate::state::{Clock, Keys, TimeLog, Ttl};
@@ -55,6 +56,7 @@ struct Slicing {
     partial: Partials,
     first_partial: i64,
     slices: TimeLog,
+    stored_calls: StoredCalls,
     /// Bytes that each key group and slice may still get before it is compacted.
     allowance: HashMap<(u16, i64), usize>,
     must_compact: bool,
@@ -70,13 +72,24 @@ struct Slicing {
 
 impl Spec for Sliced {
     fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        self.start(ctx, Accumulators::merging(&self.calls), None)
+        self.start(ctx, Accumulators::merging(&self.calls), None, None)
+    }
+}
+
+impl Spec for Extended<Sliced> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
+        self.spec.start(ctx, Accumulators::merging(&self.spec.calls), None, Some(self.first_calls))
     }
 }
 
 impl Spec for CountingDistinct {
     fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        self.0.start(ctx, Accumulators::new(&self.0.calls, false), Some(DistinctValues::open(ctx, &self.0)?))
+        self.0.start(
+            ctx,
+            Accumulators::new(&self.0.calls, false),
+            Some(DistinctValues::open(ctx, &self.0)?),
+            None,
+        )
     }
 }
 
@@ -86,13 +99,28 @@ impl Sliced {
         ctx: &OperatorContext,
         accumulators: Accumulators,
         distinct: Option<DistinctValues>,
+        first_calls: Option<usize>,
     ) -> Result<Box<dyn Stateful>> {
+        let (stored_calls, mut slices) =
+            (StoredCalls::open(ctx, first_calls, self.calls.len())?, TimeLog::open(ctx, "slices")?);
+        if let Some(fewer) = stored_calls.fewer {
+            let old = Accumulators::merging(&self.calls[..fewer]);
+            let extension = Extension::new(old, &accumulators, OpenCalls::merging(&accumulators)?)?;
+            slices.rewrite(|chunk, to| {
+                let mut new = Vec::new();
+                for (key, value) in pairs(chunk) {
+                    extension.apply(value, &mut new);
+                    [key, &new].into_iter().for_each(|part| put_bytes(part, to));
+                }
+            })?;
+        }
         Ok(Box::new(Slicing {
+            stored_calls,
             ctx: ctx.clone(),
             spec: self.clone(),
             partial: Partials::new(&accumulators)?,
             first_partial: i64::MAX,
-            slices: TimeLog::open(ctx, "slices")?,
+            slices,
             allowance: HashMap::new(),
             must_compact: false,
             merged: Partials::new(&accumulators)?,
@@ -282,6 +310,7 @@ impl Stateful for Slicing {
         self.distinct.iter_mut().try_for_each(DistinctValues::freeze)?;
         self.spill()?;
         self.slices.freeze()?;
+        self.stored_calls.freeze()?;
         self.clock.freeze()
     }
 }

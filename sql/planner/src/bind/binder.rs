@@ -48,6 +48,8 @@ pub struct Binder<'a> {
     pub(super) enclosing: Vec<Enclosing>,
     /// The number of subqueries so far.
     pub(super) scopes: usize,
+    /// Whether the tables that are bound now send their bad rows to a dead-letter table.
+    pub(crate) sends_letters: bool,
     nodes: usize,
     /// Set if errors are collected.
     survey: Option<Survey>,
@@ -58,6 +60,7 @@ impl<'a> Binder<'a> {
         Binder {
             planner,
             sources: Vec::new(),
+            sends_letters: false,
             named: Vec::new(),
             views: Vec::new(),
             hints: Vec::new(),

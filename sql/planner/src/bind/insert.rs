@@ -31,7 +31,7 @@ impl Binder<'_> {
         let insert = &with_static_partition(insert, &info)?;
         let (declared_key, connector) = (info.primary_key.clone(), self.connector(&info, span)?);
         let fixed = overwrites.then(|| self.fixed_partition(insert, &info)).transpose()?;
-        let sink = Sink::open(info, &*connector, fixed, span)?;
+        let sink = Sink::open(self.sending_letters(info, &*connector, "sink"), &*connector, fixed, span)?;
         let (info, write) = (&sink.info, &sink.write);
         let has_no_key = match write.changelog() {
             Changelog::Append => true,

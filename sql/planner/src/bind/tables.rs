@@ -87,7 +87,9 @@ impl Binder<'_> {
         match &rel.op {
             Op::Calc { .. } => rel.inputs[0] = self.looked_up(rel.inputs[0].take(), hint, span)?,
             Op::Scan(source) => {
-                let (info, connector) = (source.info.clone(), self.connector(&source.info, span)?);
+                let (mut info, connector) = (source.info.clone(), self.connector(&source.info, span)?);
+                // A lookup table is read outside the job's stream.
+                info.options.retain(|_, value| value != flott_dataflow::dead_letters::TABLE_PATH);
                 rel.op = Op::Lookup(Rc::new(LookupTable { info, connector, hint, span }));
             }
             _ => {
@@ -257,6 +259,7 @@ impl Binder<'_> {
         let leaf = if let Some(hint) = lookup {
             Rel::leaf(Op::Lookup(Rc::new(LookupTable { info, connector, hint, span })), scanned, is_batch)
         } else {
+            let info = self.sending_letters(info, &*connector, "scan");
             let source = match self.sources.iter().find(|source| source.info == info) {
                 Some(source) => source.clone(),
                 None => {

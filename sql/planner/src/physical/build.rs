@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flott_connectors::Connectors;
+use flott_dataflow::api::DataStream;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::ChangeBatch;
@@ -18,6 +19,7 @@ use flott_table::upserts::Upserting;
 use flott_types::Type;
 use flott_types::connector::Changelog;
 
+use super::dead_letters::Senders;
 use super::delivery::Groups;
 use super::filling::filling;
 use super::node::{Node, Step, shorten};
@@ -38,6 +40,7 @@ impl Plan {
         let (mut streams, mut scans) = (Vec::<ChangeStream>::new(), Scans::new(self, &self.uids));
         let (time_origins, copies, fills) = (self.time_origins(), self.copies(), self.fills());
         let (mut groups, mut errors, merged) = (Groups::default(), Vec::new(), self.merged_tables());
+        let (mut senders, letter_scan) = (Senders::default(), self.letter_scan());
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
@@ -45,7 +48,16 @@ impl Plan {
             let all: Vec<&ChangeStream> = inputs.iter().map(|input| &streams[*input]).collect();
             let keeps_order = scans.keeps_order(at);
             let rows = match &node.step {
-                Step::Scan(_) => scans.build(env, at)?,
+                Step::Scan(_) if letter_scan == Some(at) => {
+                    self.finish(
+                        env,
+                        &streams,
+                        (std::mem::take(&mut groups), &mut senders),
+                        std::mem::take(&mut errors),
+                    )?;
+                    self.letters(env, &senders, &uid)
+                }
+                Step::Scan(_) => scans.build(env, at, &mut senders)?,
                 Step::Lookup(_) => unreachable!("its join has absorbed it"),
                 Step::Values(rows) => self.values(env, rows, &uid)?,
                 Step::Calc { filter, project } if node.remembers => {
@@ -59,9 +71,13 @@ impl Plan {
                         && !self.settings.is_batch
                         && filter.iter().chain(project).any(passing::may_fail_in_passing)
                     {
-                        let (rows, failures) = passing::calc(input(), &name, &uid, program);
+                        let (rows, failures) =
+                            passing::calc(input(), &name, &uid, program, self.blame(at, inputs[0]));
                         errors.push((failures, at));
                         rows
+                    } else if filter.iter().chain(project).any(Expr::can_fail) {
+                        let build = || self.fallible((at, inputs[0]), &name, program, input()).uid(&uid);
+                        senders.noting(env, self.sends_letters(at), build)
                     } else {
                         input().transform(&name, move |ctx| Ok(Calc(ctx.clone(), program.clone()))).uid(&uid)
                     }
@@ -86,14 +102,26 @@ impl Plan {
                 }
                 Step::Stateful { spec, keys, .. } => {
                     let key = partition_key(self.nodes[inputs[0]].0.types[..*keys].iter().map(Type::arrow));
-                    let keyed: Vec<ChangeStream> =
-                        inputs.iter().map(|input| self.combined(at, &streams[*input]).key_by(&key)).collect();
+                    let slots = self.slots.get(&at);
+                    let edited = slots.map(|slots| slots.apply(spec, *keys, &self.nodes[inputs[0]].0.types));
+                    let spec = edited.as_ref().map_or(spec, |edited| &edited.0);
+                    let padded = edited
+                        .as_ref()
+                        .and_then(|edited| edited.1.as_ref())
+                        .map(|padding| self.inserted_calc(at, "Padding", None, padding, input()));
+                    let padded = padded.transpose()?;
+                    let keyed = all
+                        .iter()
+                        .map(|&rows| self.combined(at, spec, padded.as_ref().unwrap_or(rows)).key_by(&key));
+                    let keyed = Vec::from_iter(keyed);
                     let signature =
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
                     let lenient = passing::join(spec, node, &name, &self.settings)?;
                     let is_lenient = lenient.is_some();
                     let (spec, ttl) = (
-                        lenient.map_or_else(|| spec.spec(node, &self.settings), Ok)?,
+                        lenient
+                            .or_else(|| spec.extended(slots?.first))
+                            .map_or_else(|| spec.spec(node, &self.settings), Ok)?,
                         node.ttl(&self.settings),
                     );
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
@@ -103,7 +131,11 @@ impl Plan {
                         Ok(runner.expiring(ttl).timed_by(time_origin.clone()).inheriting(inherited.clone()))
                     });
                     errors.extend(is_lenient.then(|| (passing::of_join(&rows), at)));
-                    self.guarded(at, rows.uid(&uid).keep_order(keeps_order))?
+                    let mut rows = rows.uid(&uid).keep_order(keeps_order);
+                    if let Some((_, _, shown)) = &edited {
+                        rows = self.inserted_calc(at, "Results", None, shown, &rows)?;
+                    }
+                    self.guarded(at, rows)?
                 }
                 Step::Batch(step) => step.build(self, at, &all, &name, &uid)?,
                 Step::HashJoin(step) => step.build(self, at, &all, &name, &uid)?,
@@ -114,7 +146,7 @@ impl Plan {
                 }
                 Step::Sink(_) if merged.iter().flatten().any(|(sink, _)| *sink == at) => input().clone(),
                 Step::Sink(sink) => {
-                    self.add_sink((at, sink), input(), copies[at], &mut groups)?;
+                    self.add_sink((at, sink), input(), copies[at], (&mut groups, &mut senders))?;
                     input().clone()
                 }
             };
@@ -122,30 +154,62 @@ impl Plan {
             // Each input of a union keeps its own choice.
             streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(keeps_order) });
         }
-        for statements in &merged {
-            let is_copy = statements.iter().all(|(at, _)| copies[*at]);
-            for (statement, rows) in statements.iter().zip(self.merge(statements, &streams)) {
-                self.add_sink(*statement, &rows, is_copy, &mut groups)?;
-            }
-        }
-        self.add_groups(groups)?;
-        // Snapshots know the judge by the first calc, if there is one.
-        errors.sort_by_key(|(_, at)| !matches!(self.nodes[*at].0.step, Step::Calc { .. }));
-        let (errors, senders): (Vec<_>, Vec<usize>) = errors.into_iter().unzip();
-        if let Some(first) = senders.first() {
-            let is_bounded = senders.iter().all(|at| self.nodes[*at].0.is_bounded);
-            passing::judge(&errors, &format!("{}/errors", self.uids[*first]), is_bounded);
+        match letter_scan {
+            Some(_) => self.add_groups(groups, "dead letters: ")?,
+            None => self.finish(env, &streams, (groups, &mut senders), errors)?,
         }
         self.hold_in(env, &streams);
+        self.let_watch(&streams);
         Ok(streams.pop().filter(|_| !self.columns().is_empty()))
+    }
+
+    /// Adds what needs the rows of all statements: the sinks that they share, and the judge of passing errors.
+    fn finish(
+        &self,
+        env: &StreamEnv,
+        streams: &[ChangeStream],
+        (mut groups, senders): (Groups, &mut Senders),
+        mut errors: Vec<(DataStream<passing::Failure>, usize)>,
+    ) -> Result<()> {
+        let (copies, sends) = (self.copies(), self.letter_scan().is_some());
+        for statements in &self.merged_tables() {
+            let is_copy = statements.iter().all(|(at, _)| copies[*at]);
+            for (statement, rows) in statements.iter().zip(self.merge(statements, streams)) {
+                self.add_sink(*statement, &rows, is_copy, (&mut groups, senders))?;
+            }
+        }
+        senders.noting(env, sends, || self.add_groups(groups, ""))?;
+        // Snapshots know the judge by the first calc, if there is one.
+        errors.sort_by_key(|(_, at)| !matches!(self.nodes[*at].0.step, Step::Calc { .. }));
+        let (errors, failing): (Vec<_>, Vec<usize>) = errors.into_iter().unzip();
+        if let Some(first) = failing.first() {
+            let is_bounded = failing.iter().all(|at| self.nodes[*at].0.is_bounded);
+            senders.noting(env, sends, || {
+                passing::judge(&errors, &format!("{}/errors", self.uids[*first]), is_bounded, sends)
+            });
+        }
+        Ok(())
     }
 
     fn guarded(&self, at: usize, rows: ChangeStream) -> Result<ChangeStream> {
         let (Some(guard), (node, _)) = (self.guards.get(&at), &self.nodes[at]) else { return Ok(rows) };
         let all = Vec::from_iter(node.types.iter().enumerate().map(|(at, ty)| Expr::column(at, ty.clone())));
-        let program = Program::new(all_of(guard).as_ref(), &all, self.settings.zone)?.with_names(&node.names);
-        let rows = rows.transform("Filter", move |ctx| Ok(Calc(ctx.clone(), program.clone())));
-        Ok(rows.uid(&format!("{}/filter", self.uids[at])).inserted())
+        self.inserted_calc(at, "Filter", all_of(guard), &all, &rows)
+    }
+
+    /// A calc that serves a node whose statement was edited.
+    fn inserted_calc(
+        &self,
+        at: usize,
+        name: &str,
+        filter: Option<Expr>,
+        project: &[Expr],
+        rows: &ChangeStream,
+    ) -> Result<ChangeStream> {
+        let program =
+            Program::new(filter.as_ref(), project, self.settings.zone)?.with_names(&self.nodes[at].0.names);
+        let rows = rows.transform(name, move |ctx| Ok(Calc(ctx.clone(), program.clone())));
+        Ok(rows.uid(&format!("{}/{}", self.uids[at], name.to_lowercase())).inserted())
     }
 
     /// For each stateful node, the layout of its state and the lineage of its input. An operator checks them itself,
@@ -166,7 +230,10 @@ impl Plan {
                     // Only a client that reads the stored plan knows to filter them.
                     let stale =
                         if self.guards.contains_key(&at) { " with rows older than its filter" } else { "" };
-                    (format!("{}{form}{stale}", self.layout(at)), lineage)
+                    let slots = self.slots.get(&at).map_or_else(String::new, |slots| {
+                        format!(" in {} slots after an edit", slots.all.len())
+                    });
+                    (format!("{}{form}{stale}{slots}", self.layout(at)), lineage)
                 }
                 _ => Default::default(),
             }

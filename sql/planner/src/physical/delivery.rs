@@ -17,11 +17,13 @@ use flott_types::connector::Delivery;
 use flott_types::held::{HeldTable, JointInput, JointWrite, Rules, hold};
 use flott_types::{Type, ZoneId};
 
+use super::dead_letters::Senders;
 use super::node::Step;
 use super::operator::Operator;
 use super::plan::Plan;
 use super::shared_tables::Role;
 use super::stateless::NotNull;
+use crate::letter_scan::is_sender;
 use crate::table::Sink;
 
 /// Each checkpoint ends their files, so a job with one of them asks for checkpoints only this often.
@@ -149,12 +151,16 @@ impl Plan {
         (at, sink): (usize, &Sink),
         rows: &ChangeStream,
         is_copy: bool,
-        groups: &mut Groups,
+        (groups, senders): (&mut Groups, &mut Senders),
     ) -> Result<()> {
         let (node, uid) = (&self.nodes[at].0, &self.uids[at]);
         let name = |at: &usize| (*at, sink.info.columns[*at].name.clone());
         let check = NotNull(sink.not_null.iter().map(name).collect(), sink.info.name.clone());
-        let (route, role) = (self.route(at, sink), self.role(at, sink));
+        let (route, role, env) = (self.route(at, sink), self.role(at, sink), rows.env());
+        let rows = &match self.sends_letters(at) && !check.0.is_empty() {
+            true => senders.noting(env, true, || self.without_nulls((at, sink), &check, rows)),
+            false => rows.clone(),
+        };
         let held = || HeldTable::of(self.held_uid(at, sink), &sink.info, &*sink.write);
         let table = || HeldTable {
             is_copy,
@@ -201,11 +207,14 @@ impl Plan {
         // Sorted rows stay sorted on their way to a single writer.
         let is_single = sink.info.options.get("sink.parallelism").is_some_and(|tasks| tasks.trim() == "1");
         let rows = if is_single { rows.keep_order(true) } else { rows };
-        if self.is_bounded() { sink.write.build_bounded(rows, uid) } else { sink.write.build(rows, uid) }
+        senders.noting(env, is_sender(&sink.info, "sink"), || match self.is_bounded() {
+            true => sink.write.build_bounded(rows, uid),
+            false => sink.write.build(rows, uid),
+        })
     }
 
     /// A group's uid names no host, so that a database can move. They are numbered in the order of their first statements.
-    pub(super) fn add_groups(&self, Groups(mut groups): Groups) -> Result<()> {
+    pub(super) fn add_groups(&self, Groups(mut groups): Groups, prefix: &str) -> Result<()> {
         let sinks =
             self.nodes.iter().zip(&self.uids).filter(|((node, _), _)| matches!(node.step, Step::Sink(_)));
         let uids = Vec::from_iter(sinks.map(|(_, uid)| uid.clone()));
@@ -213,7 +222,7 @@ impl Plan {
         groups.into_iter().zip(1..).try_for_each(|(Group { joint, connector, inputs }, number)| {
             (joint.build)(
                 inputs.into_values().collect(),
-                &format!("{connector} commits {number}"),
+                &format!("{prefix}{connector} commits {number}"),
                 uids.clone(),
             )
         })

@@ -11,9 +11,9 @@ use crate::former::Feature;
 impl Plan {
     /// The input of a stateful node, combined if that is an aggregate. It changes neither results nor state, so it is
     /// no node, and stored plans do not have it.
-    pub(super) fn combined(&self, at: usize, rows: &ChangeStream) -> ChangeStream {
-        let ((node, inputs), settings) = (&self.nodes[at], &self.settings);
-        let local = match (&node.step, &self.nodes[inputs[0]].0.step) {
+    pub(super) fn combined(&self, at: usize, operator: &Operator, rows: &ChangeStream) -> ChangeStream {
+        let (inputs, settings) = (&self.nodes[at].1, &self.settings);
+        let local = match (operator, &self.nodes[inputs[0]].0.step) {
             _ if !settings.has(Feature::Optimizer) || settings.without_chaining => None,
             // It could not be chained to a union, or to a scan with a parallelism of its own.
             (_, Step::Union | Step::Values(_)) => None,
@@ -22,8 +22,8 @@ impl Plan {
             {
                 None
             }
-            (Step::Stateful { spec: Operator::Group { spec, .. }, .. }, _) => Local::of_group(spec),
-            (Step::Stateful { spec: Operator::Sliced(spec), .. }, _) => Local::of_window(spec),
+            (Operator::Group { spec, .. }, _) => Local::of_group(spec),
+            (Operator::Sliced(spec), _) => Local::of_window(spec),
             _ => None,
         };
         let Some(local) = local else { return rows.clone() };

@@ -58,6 +58,9 @@ impl Lowering<'_> {
         // Only its retraction tells that a row which has failed is gone.
         let may_fail =
             self.settings.guards_changes() && filter.iter().chain(project).any(may_fail_in_passing);
+        // The row before one that is set aside must go too.
+        let may_fail = may_fail
+            || self.settings.dead_letter_table.is_some() && filter.iter().chain(project).any(Expr::can_fail);
         let input = self.lower(rel, &needed, with_before || may_fail && !self.settings.is_batch)?;
         let rows = input.rows;
         Ok(Node { rows, ..input.calc(remap(filter), remap(project)) })

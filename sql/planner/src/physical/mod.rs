@@ -1,9 +1,11 @@
 //! From a logical plan to operators, and from there to a job.
 
+mod bad_rows;
 mod batch;
 mod build;
 mod capture;
 mod changelog;
+mod dead_letters;
 mod delivery;
 mod drift;
 mod filling;
@@ -31,12 +33,14 @@ mod scan;
 mod shared_tables;
 mod sharing;
 mod sink;
+mod slots;
 mod stateless;
 mod steps;
 mod stored;
 mod temporal;
 mod unnest;
 mod updates;
+mod watch;
 
 pub use plan::Plan;
-pub use stored::{RestoreOutcome, Saved, Snapshot, StoredPlan, Tables, Verdict};
+pub use stored::{RestoreOutcome, Saved, Snapshot, StateView, StoredPlan, Tables, Verdict};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flott_expr::Expr;
 use flott_schema::Result;
+use flott_table::aggregate::Extended;
 use flott_table::aggregate::{Call, Group};
 use flott_table::conflict::FirstWins;
 use flott_table::convert::Convert;
@@ -117,6 +118,15 @@ pub fn with_condition(
 }
 
 impl Operator {
+    /// For a snapshot that may have only the first calls of an aggregate.
+    pub fn extended(&self, first_calls: usize) -> Option<Arc<dyn Spec>> {
+        match self.clone() {
+            Operator::Group { spec, repeats } => Some(Arc::new(Extended { spec, first_calls, repeats })),
+            Operator::Sliced(spec) => Some(Arc::new(Extended { spec, first_calls, repeats: false })),
+            _ => None,
+        }
+    }
+
     /// Compiles its expressions.
     pub fn spec(&self, node: &Node, settings: &PlannerSettings) -> Result<Arc<dyn Spec>> {
         Ok(match self.clone() {

@@ -17,6 +17,7 @@ use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput, RowKind};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::cut::Cut;
+use flott_dataflow::dead_letters::{self, Letter};
 use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::operator::{Collector, Operator, OutputTag};
 use flott_dataflow::snapshot::ListMode;
@@ -27,6 +28,7 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_table::join::{Condition, StreamingJoin};
 use flott_table::stateful::Spec;
 
+use super::bad_rows::{Blame, in_parts};
 use super::node::Node;
 use super::operator::{Operator as PlannedOperator, with_condition};
 use super::stateless::Calc;
@@ -37,6 +39,10 @@ use crate::settings::PlannerSettings;
 const LIST: &str = "errors.1";
 /// Further messages are counted together.
 const MESSAGES_MAX: usize = 1000;
+/// With a dead-letter table each row is a message of its own, and the job fails beyond this number.
+const LETTERS_MAX: usize = 100_000;
+/// In such a message, it precedes the place and the row.
+const SEPARATOR: char = '\0';
 /// How long an error lasts before it asks for a checkpoint, or without checkpoints fails the job.
 const PATIENCE_MS: i64 = 1000;
 
@@ -74,17 +80,27 @@ pub fn calc(
     name: &str,
     uid: &str,
     program: Program,
+    blame: Blame,
 ) -> (ChangeStream, DataStream<Failure>) {
-    let make = move |ctx: &OperatorContext| Ok(Lenient(Calc(ctx.clone(), program.clone()), tag()));
+    let blame = Arc::new(blame);
+    let make =
+        move |ctx: &OperatorContext| Ok(Lenient(Calc(ctx.clone(), program.clone()), tag(), blame.clone()));
     let rows = rows.transform(name, make).uid(uid);
     (rows.clone(), rows.side_output(&tag()))
 }
 
 /// Adds the task that judges the errors of calcs and joins. Where all input ends, only those that are left then count.
-pub fn judge(errors: &[DataStream<Failure>], uid: &str, is_bounded: bool) {
+pub fn judge(errors: &[DataStream<Failure>], uid: &str, is_bounded: bool, sends_letters: bool) {
     let Some((first, others)) = errors.split_first() else { return };
     let make = move |ctx: &OperatorContext| {
-        Ok(Judge { ctx: ctx.clone(), is_bounded, counts: BTreeMap::new(), others: None, due_ms: i64::MAX })
+        Ok(Judge {
+            ctx: ctx.clone(),
+            is_bounded,
+            sends_letters,
+            counts: BTreeMap::new(),
+            others: None,
+            due_ms: i64::MAX,
+        })
     };
     let judged =
         first.union(&Vec::from_iter(others)).global().transform("Errors", make).uid(uid).single_task();
@@ -110,28 +126,6 @@ pub fn join(
 /// The errors of such a join.
 pub fn of_join(rows: &ChangeStream) -> DataStream<Failure> {
     rows.side_output(&tag())
-}
-
-/// Visits, in order, the results of parts of a batch, and the position and error of each row that has a bad value.
-fn in_parts<T>(
-    batch: &ChangeBatch,
-    compute: impl Fn(&ChangeBatch) -> Result<T>,
-    mut visit: impl FnMut(Result<T, (usize, Error)>) -> Result<()>,
-) -> Result<()> {
-    let mut left = vec![(0, batch.clone())];
-    while let Some((start, rows)) = left.pop() {
-        match (compute(&rows), rows.len() / 2) {
-            (Err(error), 0) if error.code() == ErrorCode::InvalidValue => visit(Err((start, error)))?,
-            (Err(error), half) if error.code() == ErrorCode::InvalidValue => {
-                left.extend([
-                    (start + half, rows.slice(half, rows.len() - half)),
-                    (start, rows.slice(0, half)),
-                ]);
-            }
-            (computed, _) => visit(Ok(computed?))?,
-        }
-    }
-    Ok(())
 }
 
 /// The condition of the join with this name. A pair for which it fails is no match.
@@ -173,7 +167,7 @@ impl Condition for LenientCondition {
     }
 }
 
-struct Lenient(Calc, OutputTag<Failure>);
+struct Lenient(Calc, OutputTag<Failure>, Arc<Blame>);
 
 impl ColumnarOperator for Lenient {
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
@@ -189,7 +183,12 @@ impl ColumnarOperator for Lenient {
                 Ok(rows) => out.push(rows),
                 Err((row, error)) => {
                     let comes = matches!(batch.kinds().get(row), RowKind::Insert | RowKind::UpdateAfter);
-                    out.side(&self.1, Failure::new(&ctx.name, &error, comes));
+                    let mut failure = Failure::new(&ctx.name, &error, comes);
+                    if self.2.sends_letters {
+                        failure.message +=
+                            &format!("{SEPARATOR}{}{SEPARATOR}{}", self.2.line, self.2.data(&batch, row));
+                    }
+                    out.side(&self.1, failure);
                     Ok(())
                 }
             },
@@ -208,6 +207,7 @@ impl ColumnarOperator for Lenient {
 struct Judge {
     ctx: OperatorContext,
     is_bounded: bool,
+    sends_letters: bool,
     /// By message. None has zero rows.
     counts: BTreeMap<String, Failure>,
     /// Stands for the messages that found no room.
@@ -218,7 +218,8 @@ struct Judge {
 impl Judge {
     fn count(&mut self, failure: Failure) {
         // While others are counted, a new message may belong to one of them.
-        let has_room = self.others.is_none() && self.counts.len() < MESSAGES_MAX;
+        let has_room = self.others.is_none()
+            && self.counts.len() < if self.sends_letters { LETTERS_MAX } else { MESSAGES_MAX };
         match (self.counts.get_mut(&failure.message), &mut self.others) {
             (Some(known), _) if known.rows + failure.rows == 0 => _ = self.counts.remove(&failure.message),
             (Some(known), _) => known.rows += failure.rows,
@@ -235,9 +236,23 @@ impl Judge {
         self.counts.values().chain(&self.others)
     }
 
-    fn verdict(&self) -> Result<()> {
-        let error =
-            |one: &Failure| ErrorCode::InvalidValue.error(&one.message).with_labels(one.labels.clone());
+    fn verdict(&mut self) -> Result<()> {
+        // A row that was sent is forgotten, and so is its retraction later. The pairs of a join have no letters.
+        let sends = self.sends_letters && self.others.is_none();
+        for (text, Failure { rows, .. }) in
+            self.counts.extract_if(.., |text, _| sends && text.contains(SEPARATOR))
+        {
+            let mut parts = text.rsplitn(3, SEPARATOR).map(String::from);
+            let [data, place, reason] = [(); 3].map(|()| parts.next().unwrap_or_default());
+            let letter = Letter { place, reason, data, ..Letter::default() };
+            (0..rows).try_for_each(|_| dead_letters::send(&self.ctx.metrics, letter.clone()))?;
+        }
+        let error = |one: &Failure| {
+            ErrorCode::InvalidValue
+                .error(one.message.split(SEPARATOR).next().unwrap_or_default())
+                .with_labels(one.labels.clone())
+        };
+        self.due_ms = i64::MAX;
         self.all().next().map(error).map_or(Ok(()), Err)
     }
 }
@@ -290,7 +305,7 @@ impl Operator for Judge {
                 self.verdict()?;
             }
             self.ctx.task.snapshots.request();
-            self.due_ms = now_ms + PATIENCE_MS;
+            self.due_ms = if self.all().next().is_some() { now_ms + PATIENCE_MS } else { i64::MAX };
         }
         Ok(Flow::Done)
     }

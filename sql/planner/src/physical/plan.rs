@@ -17,6 +17,7 @@ use flott_types::connector::{Changelog, ScanRequest, TableInfo};
 use super::lower::Lowering;
 use super::node::{Bound, Node, Step};
 use super::operator::Operator;
+use super::slots::Slots;
 use super::stored::Tables;
 use crate::exprs::{all_of, unique_name};
 use crate::former::Feature;
@@ -43,6 +44,10 @@ pub struct Plan {
     pub(super) guards: BTreeMap<usize, Vec<Expr>>,
     /// For a table that several statements write or once wrote: the uid under which its merged changes wait.
     pub(super) writers: BTreeMap<String, String>,
+    /// For aggregates that were edited.
+    pub(super) slots: BTreeMap<usize, Slots>,
+    /// For each `INSERT`: where its script has it, if errors are to say so.
+    pub(super) lines: Vec<String>,
     /// What stateful nodes may find in the snapshot from which the job starts.
     pub(super) inherited: BTreeMap<usize, Inherited>,
     pub(super) statement: String,

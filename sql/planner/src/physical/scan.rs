@@ -8,12 +8,13 @@ use flott_schema::{Error, Result};
 use flott_table::aggregate::Call;
 use flott_types::connector::{Changelog, ScanRequest, SharedScan};
 
+use super::dead_letters::Senders;
 use super::node::{Node, Step};
 use super::operator::Operator;
 use super::plan::Plan;
 use super::remember::key_columns;
-use super::stateless::Check;
 use crate::exprs::{columns, paths};
+use crate::letter_scan::is_sender;
 use crate::table::Source;
 
 const TIME_ORIGINS_MAX: usize = 8;
@@ -78,8 +79,8 @@ impl<'a> Scans<'a> {
         Ok(())
     }
 
-    pub fn build(&mut self, env: &StreamEnv, at: usize) -> Result<ChangeStream> {
-        let mut rows = match self.source(at).scan.shared() {
+    fn read(&mut self, env: &StreamEnv, at: usize) -> Result<ChangeStream> {
+        Ok(match self.source(at).scan.shared() {
             None => {
                 let (source, request) = (self.source(at), self.request(at));
                 let stream = self.plan.streams.as_ref().and_then(|streams| streams(&source.info, &request));
@@ -93,7 +94,15 @@ impl<'a> Scans<'a> {
                     .remove(&at)
                     .ok_or_else(|| Error::internal("a shared source lacks a table's stream"))?
             }
-        };
+        })
+    }
+
+    pub fn build(&mut self, env: &StreamEnv, at: usize, senders: &mut Senders) -> Result<ChangeStream> {
+        // A shared source also reads for the other scans of its group.
+        let is_shared = self.source(at).scan.shared().is_some();
+        let sends =
+            if is_shared { self.plan.sends_letters(at) } else { is_sender(&self.source(at).info, "scan") };
+        let mut rows = senders.noting(env, sends, || self.read(env, at))?;
         let (plan, source) = (self.plan, self.source(at));
         let node = &plan.nodes[at].0;
         // Several tasks would each read a range of the table's key.
@@ -113,7 +122,8 @@ impl<'a> Scans<'a> {
         }
         if let Some(watermark) = source.watermark.clone().filter(Expr::can_fail) {
             let program = Program::new(None, &[watermark], plan.settings.zone)?.with_names(&node.names);
-            rows = rows.transform("Watermark", move |ctx| Ok(Check(ctx.clone(), program.clone())));
+            rows = senders
+                .noting(env, plan.sends_letters(at), || plan.fallible((at, at), "Watermark", program, &rows));
         }
         Ok(plan.repair(at, source, &self.request(at).needed, rows, &self.uids[at]))
     }

@@ -45,16 +45,6 @@ impl ColumnarOperator for Calc {
     }
 }
 
-/// Evaluates a program only for its errors.
-pub struct Check(pub OperatorContext, pub Program);
-
-impl ColumnarOperator for Check {
-    fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        self.1.run(&batch, self.0.task.now_ms())?;
-        out.push(batch)
-    }
-}
-
 /// Assigns windows, and names the origin of a bad time.
 pub struct Assigning(pub Assign, pub String);
 

@@ -94,17 +94,28 @@ pub fn restamp(
     time_ms: Option<i64>,
     expired_ms: i64,
 ) -> Result<()> {
+    rewrite_rows(state, table, task, |piece, key, stored| {
+        let value = match time_ms {
+            Some(_) => stored,
+            None => Some(split_stamp(stored)?).filter(|row| row.1 > expired_ms).map_or(&[][..], |row| row.0),
+        };
+        piece.push(key, value, time_ms);
+        Ok(())
+    })
+}
+
+/// Writes what `row` makes of each stored key and value.
+pub fn rewrite_rows(
+    state: &dyn StateBackend,
+    table: TableId,
+    task: &TaskContext,
+    mut row: impl FnMut(&mut Piece, &[u8], &[u8]) -> Result<()>,
+) -> Result<()> {
     let (range, mut place) = (ScanRange::all(task.key_groups()), None);
     loop {
         let mut piece = Box::<Piece>::default();
         place = state.scan(table, &range, place.as_ref(), &mut |_, key, stored| {
-            let value = match time_ms {
-                Some(_) => stored,
-                None => {
-                    Some(split_stamp(stored)?).filter(|row| row.1 > expired_ms).map_or(&[][..], |row| row.0)
-                }
-            };
-            piece.push(key, value, time_ms);
+            row(&mut piece, key, stored)?;
             Ok(if piece.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
         state.write(table, piece)?;

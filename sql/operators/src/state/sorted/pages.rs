@@ -69,3 +69,10 @@ impl Pages {
         self.saved.save(&self.last_id)
     }
 }
+
+/// The key that [`Pages`] gives a page.
+pub fn key_of(id: i64, group: u16) -> Vec<u8> {
+    let mut key = Vec::new();
+    [id, group.into()].into_iter().for_each(|number| put_int(number, &mut key));
+    key
+}

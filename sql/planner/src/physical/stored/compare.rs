@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use flott_expr::Expr;
 use flott_table::convert::Conversion;
 
+use super::aggregates::{Aggregates, Edit, edit};
 use super::form::{StoredNode, StoredPlan};
+use super::structure::frame;
 use super::structure::{Branch, Shape, Term, Terms, calls, outer};
 use super::takeover::{StateMapping, has_strays, sinks_of};
 use crate::physical::node::Step;
@@ -49,6 +51,13 @@ impl<'a> Side<'a> {
         self.inputs(at).iter().map(|input| self.rows[*input].iter().map(Branch::key).collect()).collect()
     }
 
+    /// The [`frame`] and the aggregates of a node that has any.
+    fn aggregates(&self, at: usize) -> Option<(String, Aggregates<'_>)> {
+        let Step::Stateful { spec: operator, keys, .. } = &self.node(at).step else { return None };
+        let frame = frame(operator, *keys, &self.shapes[self.inputs(at)[0]].columns)?;
+        Some((frame, Aggregates { operator, terms: self.shapes[at].columns.get(*keys..)? }))
+    }
+
     fn statements(&self, sink: &str) -> usize {
         self.plan.tables.sinks.iter().filter(|other| other.name == sink).count()
     }
@@ -85,6 +94,18 @@ fn sources(old: &StoredPlan, new: &StoredPlan, terms: &mut Terms) -> [Vec<Term>;
 /// The mapping of each node of `new`.
 pub fn compare(old: &StoredPlan, new: &StoredPlan) -> Vec<StateMapping> {
     let mut terms = Terms::default();
+    let casts_changes = |plan: &StoredPlan| {
+        let is_updating =
+            |input: &usize| plan.nodes[*input].0.changelog != flott_types::connector::Changelog::Append;
+        plan.nodes.iter().any(|(node, inputs)| match &node.step {
+            Step::Calc { filter, project } => {
+                inputs.iter().any(is_updating) && filter.iter().chain(project).any(Expr::can_fail)
+            }
+            _ => false,
+        })
+    };
+    terms.tells_casts_apart =
+        [old, new].into_iter().any(|plan| plan.settings.dead_letter_table.is_some() && casts_changes(plan));
     let [of_old, of_new] = sources(old, new, &mut terms);
     let mut all = Comparison {
         old: Side::new(old, &of_old, &mut terms),
@@ -141,6 +162,12 @@ impl Comparison<'_> {
             let is_left = || all.old.sinks[other].iter().all(|sink| all.new.statements(sink) == 0);
             matches!(all.new.node(at).step, Step::Scan(_)) || is_same(all, other) && is_left()
         });
+        let kept_slots = self.pairs[at].and_then(|other| self.old.plan.slots.get(&other).cloned());
+        let edited = self.edited(at).filter(|_| self.pairs[at].is_none());
+        let edited = edited.and_then(|(other, edit)| Some((other, edit.ok()?)));
+        if let Some((other, _)) = edited {
+            (self.pairs[at], self.is_taken[other]) = (Some(other), true);
+        }
         self.new.rows[at] = self.new.rows_of(at, &mut self.terms);
         let mut mapping = StateMapping {
             uid: self.pairs[at].map(|other| self.old.plan.uids[other].clone()),
@@ -150,8 +177,10 @@ impl Comparison<'_> {
             let types = |side: &Side<'_>, at: usize| -> Vec<_> {
                 side.inputs(at).iter().map(|input| side.node(*input).types.clone()).collect()
             };
-            mapping.has_same_input = types(&self.old, other) == types(&self.new, at);
+            mapping.has_same_input = types(&self.old, other) == types(&self.new, at) && edited.is_none();
         }
+        (mapping.slots, mapping.edit) =
+            edited.map_or((kept_slots, None), |(_, edit)| (edit.slots, Some(edit.text)));
         if let Step::Stateful { spec, keys, .. } = &self.new.node(at).step {
             match self.pairs[at] {
                 Some(other) => self.keep(at, other, (spec, *keys), &mut mapping),
@@ -159,6 +188,20 @@ impl Comparison<'_> {
             }
         }
         mapping
+    }
+
+    /// The free old node that differs from this one only in its aggregates, and what would become of those.
+    fn edited(&self, at: usize) -> Option<(usize, Result<Edit, String>)> {
+        let (frame, new) = self.new.aggregates(at)?;
+        let free =
+            (0..self.is_taken.len()).filter(|other| !self.is_taken[*other] && self.share_a_sink(at, *other));
+        let alike = free
+            .filter_map(|other| Some((other, self.old.aggregates(other).filter(|old| old.0 == frame)?.1)));
+        let (other, old) = alike.max_by_key(|(other, old)| {
+            let common = old.terms.iter().filter(|term| new.terms.contains(term)).count();
+            (self.old.inflow(*other) == self.new.inflow(at), common, std::cmp::Reverse(*other))
+        })?;
+        Some((other, edit(&old, self.old.plan.slots.get(&other), &new)))
     }
 
     /// The conditions that an input has gained, if it is otherwise the same.
@@ -271,6 +314,8 @@ impl Comparison<'_> {
             && matches!(spec, Operator::Convert { spec, .. } if spec.conversion == Conversion::RetractToUpsert);
         if let Some(other) = nearest.filter(|_| is_by_key && self.never_deletes(self.new.inputs(at)[0])) {
             mapping.replaces = Some(self.old.plan.uids[*other].clone());
+        } else if let Some((_, Err(why))) = self.edited(at) {
+            mapping.doubt = Some(why);
         } else if let Some(other) = nearest {
             mapping.doubt = Some(self.difference(at, *other, *keys));
         } else if lost.is_empty() && self.new.sinks[at].iter().all(is_added) {

@@ -11,6 +11,7 @@ use super::bytes::{damaged, decode};
 use super::tables::{AllFacts, Tables};
 use crate::physical::node::{Node, Step};
 use crate::physical::plan::Plan;
+use crate::physical::slots::Slots;
 use crate::settings::PlannerSettings;
 use crate::table::Sink;
 
@@ -29,6 +30,8 @@ pub struct StoredPlan {
     pub(super) guards: BTreeMap<usize, Vec<Expr>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) writers: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) slots: BTreeMap<usize, Slots>,
 }
 
 impl StoredPlan {
@@ -88,6 +91,7 @@ impl StoredPlan {
             columns: self.columns.clone(),
             uids: self.uids.clone(),
             guards: self.guards.clone(),
+            slots: self.slots.clone(),
             writers: self.writers.clone(),
             statement: self.statement.clone(),
             tables,
@@ -142,6 +146,7 @@ impl Plan {
             columns: self.columns.clone(),
             uids: self.uids.clone(),
             guards: self.guards.clone(),
+            slots: self.slots.clone(),
             writers: self.all_writers(&[]),
         };
         (plan, tables)

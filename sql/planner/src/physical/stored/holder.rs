@@ -64,6 +64,10 @@ impl NodeFactory for Holding<Arc<dyn NodeFactory>> {
         self.0.check()
     }
 
+    fn sends_dead_letters(&self) -> bool {
+        self.0.sends_dead_letters()
+    }
+
     fn is_in_memory(&self) -> bool {
         self.0.is_in_memory()
     }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::bytes::{damaged, decode, encode};
 use super::form::StoredPlan;
 use super::tables::Tables;
+use crate::letter_scan::LetterConnector;
 use crate::lookup::{Hint, LookupTable};
 use crate::physical::plan::Plan;
 use crate::table::{Sink, Source, of_table};
@@ -29,6 +30,8 @@ struct Shipped {
     lookups: Vec<ShippedLookup>,
     sinks: Vec<ShippedSink>,
     inherited: BTreeMap<usize, Inherited>,
+    #[serde(default)]
+    lines: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -122,6 +125,12 @@ impl StoredPlan {
 }
 
 impl Plan {
+    /// Makes its operators refuse any state that another statement has written.
+    pub fn withdraw_consent(&mut self) {
+        self.settings.accepts_changed_query = false;
+        self.inherited.clear();
+    }
+
     /// The plan as text for executors. It holds the secrets of its tables.
     pub fn pack(&self) -> Result<String> {
         let (plan, tables) = self.stored();
@@ -142,14 +151,16 @@ impl Plan {
             lookups: tables.lookups.iter().map(lookup).collect(),
             sinks: self.sinks().map(ShippedSink::of).collect(),
             inherited: self.inherited.clone(),
+            lines: self.lines.clone(),
         })?))
     }
 
     /// The plan that [`pack`](Self::pack) wrote. It asks no catalog and no statistics.
     pub fn unpack(text: &str, connectors: &[Arc<dyn TableConnector>]) -> Result<Plan> {
-        let Shipped { plan, sources, lookups, sinks, inherited } =
+        let Shipped { plan, sources, lookups, sinks, inherited, lines } =
             decode(&STANDARD.decode(text).map_err(damaged)?)?;
         plan.check()?;
+        let connectors = &[connectors, &[Arc::new(LetterConnector) as _]].concat();
         let facts = &plan.tables;
         if [sources.len(), lookups.len(), sinks.len()]
             != [&facts.sources, &facts.lookups, &facts.sinks].map(Vec::len)
@@ -175,6 +186,6 @@ impl Plan {
             uses: facts.uses.clone(),
         };
         let sinks = sinks.into_iter().map(|sink| sink.open(connectors)).collect::<Result<_>>()?;
-        Ok(Plan { inherited, ..plan.connect(tables, sinks, plan.settings.clone()) })
+        Ok(Plan { inherited, lines, ..plan.connect(tables, sinks, plan.settings.clone()) })
     }
 }

@@ -67,6 +67,8 @@ fn of_state(spec: &impl Serialize) -> Value {
 
 #[derive(Default)]
 pub struct Terms {
+    /// Set if a row that `CAST` has refused may be retracted, or one that it would refuse.
+    pub tells_casts_apart: bool,
     numbers: HashMap<String, Term>,
     /// For those that an expression computes: it, and the terms of its operands.
     computed: HashMap<Term, (Expr, Vec<Term>)>,
@@ -88,6 +90,10 @@ impl Terms {
                 Type::Row(fields) => format!("field {:?} {operands:?}", fields.get(*at).map(|one| &one.name)),
                 _ => format!("field {at} {operands:?}"),
             },
+            // They differ only for a row that has failed the job, and so is in no state.
+            ExprKind::Call("TRY_CAST", _) if !self.tells_casts_apart => {
+                format!("call CAST {operands:?} {}", expr.ty)
+            }
             ExprKind::Call(name, _) => format!("call {name} {operands:?} {}", expr.ty),
         });
         // The later plan's expression stays, since only its terms are computed again.
@@ -145,6 +151,20 @@ pub fn calls(operator: &Operator) -> Option<&[Call]> {
         Operator::Sessions(spec) => spec.calls.as_deref(),
         _ => None,
     }
+}
+
+/// All that decides the state of an operator with aggregates, but for those. `input` has the terms of its columns.
+pub fn frame(operator: &Operator, keys: usize, input: &[Term]) -> Option<String> {
+    let mut operator = operator.clone();
+    let (calls, output) = operator.calls_mut().filter(|(calls, _)| !calls.is_empty())?;
+    calls.clear();
+    output.truncate(keys);
+    let time = match &mut operator {
+        Operator::Sliced(spec) | Operator::CountingDistinct(spec) => spec.time.take(),
+        Operator::Sessions(spec) => Some(std::mem::take(&mut spec.time)).filter(|_| !spec.is_processing_time),
+        _ => None,
+    };
+    Some(format!("{} {:?} {:?}", of_state(&operator), input.get(..keys), time.map(|at| input.get(at))))
 }
 
 /// For a join, whether the rows of each side are emitted without a match.
@@ -206,6 +226,11 @@ impl Terms {
                     of_state(other)
                 }
             };
+            let step = if self.tells_casts_apart {
+                step.to_string()
+            } else {
+                step.to_string().replace("\"TRY_CAST\"", "\"CAST\"")
+            };
             let layout = self.of(format!("{} {step} {inputs:?} {types:?}", node.kind));
             // Others, such as the bounds of a window, do not depend on the columns that only pass by.
             let own = match &node.step {
@@ -222,6 +247,18 @@ impl Terms {
             shapes.push(Shape { columns, filters, layout });
         }
         shapes
+    }
+
+    /// The argument of an aggregate without the `CASE` by which its filter guards it if it can fail.
+    fn unguarded(&self, argument: Term, filter: Option<Term>) -> Term {
+        match self.computed.get(&argument).map(|(expr, operands)| (expr.as_call(), &operands[..])) {
+            Some((Some(("CASE", [_, _, other])), [guard, value, _]))
+                if other.is_null() && Some(*guard) == filter =>
+            {
+                *value
+            }
+            _ => argument,
+        }
     }
 
     /// Adds the table's columns. Returns what decides the join's rows.
@@ -256,7 +293,8 @@ impl Terms {
             let input = columns.clone();
             columns.truncate(keys);
             for Call { function, argument, is_distinct, filter, .. } in calls {
-                let read = [argument, filter].map(|column| column.and_then(|at| input.get(at)));
+                let [argument, filter] = [argument, filter].map(|column| input.get((*column)?).copied());
+                let read = [argument.map(|argument| self.unguarded(argument, filter)), filter];
                 let call =
                     format!("{function:?} {is_distinct} {read:?} by {:?}", &input[..keys.min(input.len())]);
                 columns.push(self.of(call));

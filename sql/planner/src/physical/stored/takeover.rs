@@ -10,6 +10,7 @@ use super::form::StoredPlan;
 use super::structure::calls;
 use crate::physical::node::Step;
 use crate::physical::plan::{Plan, describe};
+use crate::physical::slots::Slots;
 
 const ACCEPT: &str = "SET 'table.exec.accept-changed-query' = 'true'";
 const START_ANEW: &str = "start without the snapshot and with empty tables";
@@ -87,6 +88,9 @@ pub struct StateMapping {
     pub note: String,
     /// Conditions on its output, for the stored rows that its input no longer has.
     pub guard: Vec<Expr>,
+    pub slots: Option<Slots>,
+    /// If its aggregates have changed: from when each counts.
+    pub edit: Option<String>,
 }
 
 impl StateMapping {
@@ -204,6 +208,7 @@ impl Plan {
         let mapping = |(at, uid): (usize, &String)| StateMapping {
             uid: Some(uid.clone()),
             has_same_input: true,
+            slots: self.slots.get(&at).cloned(),
             guard: self.guards.get(&at).cloned().unwrap_or_default(),
             ..StateMapping::default()
         };
@@ -270,19 +275,32 @@ impl Plan {
                 } else {
                     (RestoreOutcome::Empty, "start it empty")
                 };
+                let edit = mapping.edit.map(|edit| format!("its aggregates have changed: {edit}"));
                 match mapping.doubt {
+                    None if let Some(edit) =
+                        edit.as_ref().filter(|_| !self.settings.accepts_changed_query) =>
+                    {
+                        verdict(RestoreOutcome::Refused, format!("{edit}; to accept that, {ACCEPT}"))
+                    }
                     Some(doubt) if !self.settings.accepts_changed_query => verdict(
                         RestoreOutcome::Refused,
                         format!(
                             "{doubt}; run the original query, or for right results {START_ANEW}; if wrong ones will do, {ACCEPT} to {how}"
                         ),
                     ),
-                    doubt => verdict(outcome, doubt.unwrap_or(mapping.note)),
+                    doubt => {
+                        let reasons = edit
+                            .into_iter()
+                            .chain([doubt.unwrap_or(mapping.note)])
+                            .filter(|one| !one.is_empty());
+                        verdict(outcome, Vec::from_iter(reasons).join("; "))
+                    }
                 }
             }
             if !mapping.guard.is_empty() {
                 self.guards.insert(at, mapping.guard);
             }
+            self.slots.extend(mapping.slots.map(|slots| (at, slots)));
             self.uids[at] = uid;
         }
         verdicts
