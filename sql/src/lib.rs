@@ -6,8 +6,12 @@
 //! # Ok::<(), flott::Error>(())
 //! ```
 
+#[doc(hidden)]
+pub mod apply;
 mod catalog;
 mod check;
+mod cluster;
+mod confinement;
 mod ddl;
 mod describe;
 pub mod functions;
@@ -27,6 +31,7 @@ mod settings;
 pub mod shell;
 mod shipment;
 mod show;
+mod state;
 mod statement;
 pub mod table;
 

@@ -11,6 +11,7 @@ use flott_planner::{
     Plan, PlannerSettings, RestoreOutcome, SIGNATURE_LIST, Saved, Signature, Snapshot, StoredPlan, Verdict,
 };
 use flott_schema::config::options::RECOVERY_IGNORE_UNCLAIMED;
+use flott_schema::job::UPGRADE_KEY;
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest};
 use flott_schema::{Context, Error, ErrorCode, Result, fitting, uids};
 
@@ -203,10 +204,15 @@ impl Restore {
             } else {
                 "the job cannot take over the state"
             };
+            let explain = match settings.engine.text(UPGRADE_KEY) {
+                Some(_) => "`flott upgrade --plan`".into(),
+                None => format!("EXPLAIN RESTORE FROM '{path}' before the statement"),
+            };
             return Err(Error::configuration(format!(
-                "{what}: {}. EXPLAIN RESTORE FROM '{path}' before the statement shows what becomes of each state",
+                "{what}: {}. {explain} shows what becomes of each state",
                 refused.join(". ")
-            )).with_code(ErrorCode::IncompatibleState));
+            ))
+            .with_code(ErrorCode::IncompatibleState));
         }
         if self.verdicts.iter().any(|one| one.outcome == RestoreOutcome::Dropped) {
             // Each state that this lets the engine drop has been judged.

@@ -5,15 +5,19 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use flott_schema::config::{MASKED, masked_value};
+use flott_schema::secrets::name_in;
 use flott_schema::{ErrorCode, Result};
 use flott_syntax::{is_secret_option, mask_options};
 use flott_types::options::OptionSpec;
 
 const ENV: &str = "${env:";
 const FILE: &str = "${file:";
-/// A value in a private store. Folder catalogs fill in those that they find.
+/// A password that a connector reads when it logs in; or a value in a private store, which its folder catalog fills in.
 pub const STORED: &str = "${secret:";
 const OPENINGS: [&str; 3] = [ENV, FILE, STORED];
+/// The options whose connectors read a secret at each login.
+const LOGIN_KEYS: [&str; 5] =
+    ["password", "sentinels.password", "api-key", "jdbc.password", "properties.sasl.password"];
 /// The largest file that an option refers to.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -47,10 +51,36 @@ pub fn is_reference(value: &str) -> bool {
     OPENINGS.iter().any(|opening| value.starts_with(opening)) && value.find('}') == Some(value.len() - 1)
 }
 
+fn is_vault_id(name: &str) -> bool {
+    name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn is_in_vault(value: &str) -> bool {
+    value.starts_with(STORED) && name_in(value).is_none_or(is_vault_id)
+}
+
+/// The text that takes a reference to its connector, if that reads it in this place.
+fn deferred(key: &str, before: &str, name: &str, after: &str) -> std::result::Result<String, String> {
+    let reference = format!("{STORED}{name}}}");
+    match key {
+        _ if name_in(&reference).is_none() => {
+            Err("the name of a secret has only letters, digits, '.', '_' and '-'".into())
+        }
+        _ if LOGIN_KEYS.contains(&key) && before.is_empty() && after.is_empty() => Ok(reference),
+        "properties.sasl.jaas.config" if before.ends_with("password=\"") && after.starts_with('"') => {
+            Ok(reference)
+        }
+        "uri" if before.ends_with(':') && after.starts_with('@') => Ok(format!("%24%7Bsecret%3A{name}%7D")),
+        _ => Err(format!(
+            "{reference} can only stand for a whole password of a login; write '${{file:PATH}}' here"
+        )),
+    }
+}
+
 /// An option's value for display.
 pub fn shown(key: &str, value: &str) -> String {
     match () {
-        _ if value.starts_with(STORED) => MASKED.into(),
+        _ if is_in_vault(value) => MASKED.into(),
         _ if is_reference(value) => value.into(),
         _ if is_secret(key, value) => MASKED.into(),
         _ => masked_value(key, value).into(),
@@ -75,14 +105,25 @@ pub fn expand(key: &str, value: &str) -> Result<String> {
         } else if let Some(opening) = opening
             && let Some((name, after)) = from[opening.len()..].split_once('}')
         {
-            filled += &look_up(opening, name)
+            let found = match opening == STORED && !is_vault_id(name) {
+                true => deferred(key, &filled, name, after),
+                false => look_up(opening, name),
+            };
+            filled += &found
                 .map_err(|why| ErrorCode::MissingSecret.error(format!("option '{key}': {why}")).about(key))?;
             rest = after;
         } else {
             filled.push_str("${");
         }
     }
-    Ok(filled + rest)
+    filled += rest;
+    // Text from a catalog or a file must not make a connector send a secret.
+    match LOGIN_KEYS.contains(&key) && filled != value && name_in(&filled).is_some() {
+        true => Err(ErrorCode::MissingSecret
+            .error(format!("option '{key}': a password cannot look like {STORED}NAME}}"))
+            .about(key)),
+        false => Ok(filled),
+    }
 }
 
 fn look_up(opening: &str, name: &str) -> std::result::Result<String, String> {
@@ -121,6 +162,25 @@ mod tests {
         for number in 0..parts.len().pow(5) {
             let text: String = (0..5).map(|at| parts[number / parts.len().pow(at) % parts.len()]).collect();
             assert_eq!(expand("k", &escape(&text)).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn a_secret_stays_a_reference_where_a_connector_reads_it_and_is_refused_elsewhere() {
+        let jaas = "PlainLoginModule required username=\"a\" password=\"${secret:db}\";";
+        assert_eq!(expand("password", "${secret:db}").unwrap(), shown("password", "${secret:db}"));
+        assert_eq!(expand("properties.sasl.jaas.config", jaas).unwrap(), jaas);
+        assert_eq!(
+            expand("uri", "mongodb://a:${secret:db}@h").unwrap(),
+            "mongodb://a:%24%7Bsecret%3Adb%7D@h"
+        );
+        for (key, value) in [
+            ("url", "${secret:db}"),
+            ("password", "a${secret:db}"),
+            ("password", "${secret:../db}"),
+            ("password", "$${secret:db}"),
+        ] {
+            assert_eq!(expand(key, value).unwrap_err().code(), ErrorCode::MissingSecret, "{value}");
         }
     }
 

@@ -196,6 +196,7 @@ impl Resolved {
 
     /// Gives this process the logins and addresses of object stores and Hadoop.
     pub fn configure_storage(&self) -> Result<()> {
+        flott_schema::secrets::configure(&self.engine)?;
         storage::configure(&storage::keys_of(&self.engine))
     }
 

@@ -13,6 +13,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use flott::client::{Addresses, COORDINATOR_VARIABLE};
 use flott::internal::{Launch, ProcessRole, known};
 use flott_schema::config::options;
+use flott_schema::job::UPGRADE_KEY;
 use flott_schema::sync::lock;
 use flott_schema::{Context, Error, ErrorKind, Result, variables};
 use flott_syntax::{Action, MAX_SCRIPT_BYTES, decode, substitute};
@@ -222,6 +223,17 @@ pub(crate) fn failure(error: &Error, is_reported: bool) -> ExitCode {
     ExitCode::from(if error.kind() == ErrorKind::Configuration { 2 } else { 1 })
 }
 
+/// The values of `--var`.
+pub(crate) fn variables_of(pairs: &[String]) -> Result<BTreeMap<String, String>> {
+    let variable = |pair: &String| match pair.split_once('=') {
+        Some((name, value)) => Ok((name.into(), value.into())),
+        None => std::env::var(pair).map(|value| (pair.clone(), value)).map_err(|_| {
+            Error::configuration(format!("--var {pair} has no value: write {pair}=VALUE, or export {pair}"))
+        }),
+    };
+    pairs.iter().map(variable).collect()
+}
+
 fn is_submitting() -> bool {
     std::env::var_os(variables::SUBMIT).is_some_and(|addresses| !addresses.is_empty())
 }
@@ -287,18 +299,6 @@ impl Arguments {
         Ok(session)
     }
 
-    fn variables(&self) -> Result<BTreeMap<String, String>> {
-        let variable = |pair: &String| match pair.split_once('=') {
-            Some((name, value)) => Ok((name.into(), value.into())),
-            None => std::env::var(pair).map(|value| (pair.clone(), value)).map_err(|_| {
-                Error::configuration(format!(
-                    "--var {pair} has no value: write {pair}=VALUE, or export {pair}"
-                ))
-            }),
-        };
-        self.variables.iter().map(variable).collect()
-    }
-
     fn has_no_script(&self) -> bool {
         self.file.is_empty() && self.execute.is_empty() && self.scripts.is_empty()
     }
@@ -322,7 +322,7 @@ impl Arguments {
         if common.is_empty() && files.is_empty() {
             return Err(Error::configuration("--check needs a script: write `flott sql --check FILE`"));
         }
-        let (session, variables) = (&|| self.session(), &self.variables()?);
+        let (session, variables) = (&|| self.session(), &variables_of(&self.variables)?);
         let report = Check { session, variables, common: &common, files: &files }.run()?;
         let text = if self.json { report.json() } else { report.text() };
         match std::io::stdout().write_all(text.as_bytes()) {
@@ -352,7 +352,7 @@ impl Arguments {
     }
 
     fn run(&self, matches: &ArgMatches, session: &mut Session, output: &SharedOutput) -> Result<()> {
-        let variables = self.variables()?;
+        let variables = variables_of(&self.variables)?;
         let is_interactive = self.has_no_script() && std::io::stdin().is_terminal();
         // Parse everything first, so that a typo at the end does not leave a script half done.
         let mut statements = Vec::new();
@@ -361,6 +361,12 @@ impl Arguments {
             statements.extend(session.parse(&name, &text)?);
         }
         let jobs = statements.iter().filter(|one| matches!(one.action, Action::Writes(_))).count();
+        if session.settings.initial.iter().any(|(key, _)| key == UPGRADE_KEY) && jobs != 1 {
+            return Err(Error::configuration(format!(
+                "an upgrade is for one INSERT or statement set, but the script has {jobs}"
+            ))
+            .with_remedy("put several in EXECUTE STATEMENT SET BEGIN ... END"));
+        }
         if self.savepoint.is_some() && !is_interactive && jobs != 1 {
             return Err(Error::configuration(format!(
                 "-s restores one INSERT or statement set, but the script has {jobs}; to choose one, SET '{}' before it",

@@ -154,7 +154,10 @@ fn open(text: &str) -> Result<(Plan, String, Resolved)> {
 
 /// Builds the job of this executor.
 pub fn unpack(configuration: &Configuration) -> Result<PreparedJob> {
-    let (plan, name, settings) = open(configuration.text(SQL_KEY).ok_or_else(damaged)?)?;
+    let (mut plan, name, settings) = open(configuration.text(SQL_KEY).ok_or_else(damaged)?)?;
+    if configuration.text(flott_schema::job::ROLLBACK_KEY).is_some() {
+        plan.withdraw_consent();
+    }
     job(&plan, &name, &settings, RemoteSink)
 }
 

@@ -5,9 +5,10 @@ use std::time::Instant;
 use serde_json::Value;
 
 use super::{CHECKPOINTS, group};
+use crate::chaos_support::runs::kill_leader;
 use crate::chaos_support::{await_answer, await_checkpoint, finish, judge, restarts, submit, submit_program};
 use crate::cluster_support::Cluster;
-use crate::process::{example_text, flott_path, run};
+use crate::process::{Started, example_text, flott_path, run};
 
 /// `FLOTT_OLD_BIN` and `FLOTT_OLD_JOB` name the `flott` and the `test_job` of an earlier version to start from.
 #[test]
@@ -60,8 +61,8 @@ fn a_job_is_upgraded_or_rolled_back_and_keeps_its_last_savepoints() {
     let refused = run(&mut cluster.flott(&["upgrade", &job, &program, "no-such-job"])).stderr;
     assert!(refused.contains("keeps running"), "{refused}");
     // The first has no place for the state. The second starts, and fails.
-    let (job, ended) = upgrade(&job, &[], &["endless"]);
-    ended.failed_with(1);
+    let refused = run(&mut cluster.flott(&["upgrade", &job, &program, "endless"])).stderr;
+    assert!(refused.contains("keeps running") && refused.contains("state"), "{refused}");
     let (job, ended) = upgrade(&job, &["--allow-non-restored-state"], &["error"]);
     assert!(ended.failed_with(1).contains("Rules"));
 
@@ -82,5 +83,78 @@ fn a_job_is_upgraded_or_rolled_back_and_keeps_its_last_savepoints() {
     cluster.until("the oldest savepoint stays", |_| !scheduled.join(&first).exists());
     assert!(std::fs::read_dir(scheduled).unwrap().count() >= 2);
     judge(folder.path(), finish(&cluster, &job, folder.path(), started)).passes(3);
+    cluster.stop();
+}
+
+/// The ids of the jobs that have not ended, or `None` during an election.
+fn open_jobs(cluster: &Cluster) -> Option<Vec<String>> {
+    let overview: Value = serde_json::from_str(&run(&mut cluster.flott(&["list", "--json"])).stdout).ok()?;
+    Some(overview["jobs"].as_array()?.iter().map(|job| job["jid"].as_str().unwrap().into()).collect())
+}
+
+#[test]
+fn an_upgrade_outlasts_its_client_and_the_leader() {
+    let cluster = group(1).started();
+    let (folder, started) = (tempfile::tempdir().unwrap(), Instant::now());
+    let (program, place) = (example_text("test_job"), folder.path().to_str().unwrap());
+    let old = submit(&cluster, folder.path(), CHECKPOINTS);
+    await_checkpoint(&cluster, &old);
+    let client =
+        Started::new(&mut cluster.flott(&["upgrade", "--trial", "2 s", &old, &program, "checker", place]));
+    await_answer(&cluster, &old, "/upgrade", |upgrade| (upgrade["stage"] == "TRIAL").then_some(()));
+    client.signal_group(libc::SIGKILL);
+    kill_leader(&cluster);
+    let new = await_answer(&cluster, &old, "/upgrade", |upgrade| match upgrade["stage"].as_str()? {
+        "DONE" => Some(upgrade["successor"].as_str()?.to_string()),
+        "ROLLED_BACK" => Some(upgrade["fallback"].as_str()?.to_string()),
+        _ => None,
+    });
+    cluster.until("not exactly the new job is open", |cluster| open_jobs(cluster) == Some(vec![new.clone()]));
+    await_checkpoint(&cluster, &new);
+    judge(folder.path(), finish(&cluster, &new, folder.path(), started)).passes(1);
+    cluster.stop();
+}
+
+#[test]
+fn a_folder_of_scripts_is_applied_and_a_second_run_changes_nothing() {
+    let (cluster, folder) = (Cluster::start(2), tempfile::tempdir().unwrap());
+    let (scripts, place) = (folder.path().join("jobs"), folder.path().display());
+    let write = |name: &str, text: &str| std::fs::write(scripts.join(name), text).unwrap();
+    let apply = |flags: &[&str]| run(cluster.flott(&[&["apply"], flags].concat()).arg(&scripts));
+    let plan = |flags: &[&str]| {
+        let said = apply(flags).succeeded();
+        let steps = said.lines().filter(|line| {
+            ["start ", "upgrade ", "leave ", "stop "].iter().any(|verb| line.starts_with(verb))
+        });
+        Vec::from_iter(steps.flat_map(|line| line.split_whitespace().take(2))).join(" ")
+    };
+    std::fs::create_dir(&scripts).unwrap();
+    write(
+        "_tables.sql",
+        &format!(
+            "SET 'parallelism.default' = '1'; SET 'execution.checkpointing.interval' = '1 s';
+            SET 'execution.checkpointing.savepoint-dir' = '{place}/savepoints';
+            CREATE TABLE t (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '5');
+            CREATE TABLE sink (c BIGINT) WITH ('connector' = 'blackhole');"
+        ),
+    );
+    write("a.sql", "INSERT INTO sink SELECT COUNT(*) FROM t;");
+    write("b.sql", "INSERT INTO sink SELECT n FROM t;");
+    assert_eq!((plan(&["--dry-run"]), open_jobs(&cluster)), ("start a: start b:".into(), Some(Vec::new())));
+    plan(&[]);
+    let first = open_jobs(&cluster);
+    first.iter().flatten().for_each(|job| cluster.wait_for(job, "RUNNING"));
+    assert_eq!((plan(&[]), open_jobs(&cluster)), ("leave a: leave b:".into(), first.clone()));
+
+    write("a.sql", "INSERT INTO sink SELECT COUNT(*) + 1 FROM t;");
+    write("c.sql", "INSERT INTO sink SELECT nothing FROM t;");
+    assert!(apply(&[]).stderr.contains("nothing was changed") && open_jobs(&cluster) == first);
+    ["b.sql", "c.sql"].iter().for_each(|name| std::fs::remove_file(scripts.join(name)).unwrap());
+    assert_eq!(plan(&[]), "upgrade a: leave b:");
+    assert_eq!(plan(&["--group=jobs", "--prune"]), "leave a: stop b:");
+    assert_eq!(
+        (plan(&["--group=jobs", "--prune"]), open_jobs(&cluster).unwrap().len()),
+        ("leave a:".into(), 1)
+    );
     cluster.stop();
 }

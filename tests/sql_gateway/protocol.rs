@@ -173,3 +173,39 @@ fn an_error_has_its_code_for_a_client_that_asks() {
     );
     assert_eq!(detailed("/v2/sessions/none")["error"], json!({"code": "not-found"}));
 }
+
+#[test]
+fn the_role_sql_uses_given_tables_and_its_own_folder_only() {
+    let folder = tempfile::tempdir().unwrap();
+    let (place, users) = (folder.path().display(), folder.path().join("users").display().to_string());
+    let token = run(&mut flott(&["cluster", "token", &users, "ada", "--role", "sql"])).succeeded();
+    std::fs::create_dir(folder.path().join("ada")).unwrap();
+    let given = format!(
+        "CREATE TABLE given (n INT) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '{place}/given.csv');"
+    );
+    for (name, text) in [("ada/own.csv", "n\n1\n"), ("given.csv", "2\n"), ("init.sql", &given)] {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+    let mut gateway = Gateway::start(&[
+        "-Dsecurity.token=0123456789abcdef0123456789abcdef",
+        &format!("-Dcoordinator.users-file={users}"),
+        &format!("-Dsql-gateway.allowed-folders={place}/${{user}}"),
+        &format!("--init={place}/init.sql"),
+    ]);
+    gateway.token = token.trim().into();
+    let session = gateway.open();
+    assert_eq!(gateway.rows(&session, "SELECT * FROM given"), Ok(json!([[2]])));
+    assert_eq!(gateway.rows(&session, &format!("SELECT * FROM '{place}/ada/own.csv'")), Ok(json!([[1]])));
+    for sql in [
+        format!("SELECT * FROM '{place}/given.csv'"),
+        format!("SELECT * FROM '{place}/ada/../given.csv'"),
+        format!("CREATE TEMPORARY VIEW v AS SELECT * FROM '{place}/given.csv'; SELECT * FROM v"),
+        format!("SELECT * FROM given /*+ OPTIONS('path' = '{users}') */"),
+        format!("SELECT * FROM given WITH ('path' = '{users}')"),
+        format!("SELECT * FROM '{place}/ada/own.csv' /*+ OPTIONS('path' = '{users}') */"),
+        "SELECT * FROM 'job:3f9a'".into(),
+        "SET 'python.executable' = 'other'".into(),
+    ] {
+        assert!(gateway.rows(&session, &sql).unwrap_err().contains("the role 'sql' may not"), "{sql}");
+    }
+}

@@ -33,8 +33,9 @@ fn main() -> ExitCode {
             None if words.get(1).is_some_and(|word| word == "sql-gateway") => {
                 flott_sql::gateway::main(&words[1..])
             }
+            None if words.get(1).is_some_and(|word| word == "apply") => flott_sql::apply::main(&words[1..]),
             None => flott::commands::main_with(
-                &[flott_sql::shell::command(), flott_sql::gateway::command()],
+                &[flott_sql::shell::command(), flott_sql::gateway::command(), flott_sql::apply::command()],
                 BUILD,
             ),
         }

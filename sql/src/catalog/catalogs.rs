@@ -16,6 +16,7 @@ use super::memory::Memory;
 use super::names::{Database, Path, Space, parts};
 use super::open::Opened;
 use super::store::{Lock, Properties, Store};
+use crate::confinement::Confinement;
 use crate::functions::Registry;
 
 const SAVED_KIND: &str = "table.catalog-store.kind";
@@ -36,6 +37,8 @@ pub struct Catalogs {
     pub functions: Registry,
     /// Set for `--check`, which changes no file and asks no server.
     pub dry_run: Option<Opener>,
+    /// Set for a session of the role `sql`.
+    pub confinement: Option<Confinement>,
     /// A catalog of the catalog store is opened at its first use.
     opened: RefCell<BTreeMap<String, Opened>>,
     /// The settings `table.catalog-store.*`.
@@ -48,11 +51,12 @@ impl Default for Catalogs {
         Catalogs {
             opened: RefCell::new([(current.catalog.clone(), Opened::initial())].into()),
             current,
-            connectors: flott_tables::connectors(),
+            connectors: [flott_tables::connectors(), vec![Arc::new(crate::state::Savepoint)]].concat(),
             sources: Arc::default(),
             temporary: Arc::new(Memory::default()),
             functions: Registry::default(),
             dry_run: None,
+            confinement: None,
             saving: BTreeMap::new(),
         }
     }

@@ -17,12 +17,25 @@ pub fn path_in(name: &ObjectName) -> Option<&str> {
     only.as_ident().filter(|ident| ident.quote_style == Some('\'')).map(|ident| &*ident.value)
 }
 
-/// The `CREATE TABLE` for the files.
+/// The `CREATE TABLE` for the files, or for the state of a snapshot or a job.
 pub fn definition(path: &str, options: &BTreeMap<String, String>) -> Result<String> {
     let in_home = path
         .strip_prefix("~/")
         .zip(std::env::home_dir())
         .map(|(rest, home)| home.join(rest).display().to_string());
+    let client = || crate::cluster::client(&flott::process_configuration()?, "'job:ID' needs");
+    if let Some((columns, mut options)) =
+        crate::state::definition(in_home.as_deref().unwrap_or(path), options, client)?
+    {
+        options.values_mut().for_each(|value| *value = secrets::escape(value));
+        let columns =
+            Vec::from_iter(columns.iter().map(|Column { name, ty }| format!("{} {ty}", quoted(name))));
+        return Ok(with_clauses(
+            &format!("CREATE TABLE `state` (\n  {}\n)", columns.join(",\n  ")),
+            None,
+            &options,
+        ) + ";");
+    }
     let mut table =
         flott_filesystem::infer(in_home.as_deref().unwrap_or(path), options.clone()).map_err(with_advice)?;
     table.options.values_mut().for_each(|value| *value = secrets::escape(value));

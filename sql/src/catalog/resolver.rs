@@ -118,6 +118,10 @@ impl<'a> Resolver<'a> {
     }
 
     fn files(&self, files: &str, options: &BTreeMap<String, String>) -> Result<&Entry> {
+        self.catalogs
+            .confinement
+            .iter()
+            .try_for_each(|confinement| confinement.check_files(files, options))?;
         // With other options, the same files may have other columns.
         let name = if options.is_empty() {
             files.into()
@@ -177,7 +181,13 @@ impl Catalog for Resolver<'_> {
             .filter(|_| !matches!(self.catalogs.get(Space::Relations, &path), Ok(Some(_))))
         {
             Some(files) => self.files(files, options)?.object(),
-            None => self.find_in(name, view),
+            None => {
+                self.catalogs
+                    .confinement
+                    .iter()
+                    .try_for_each(|confinement| confinement.check_hints(options))?;
+                self.find_in(name, view)
+            }
         }
     }
 

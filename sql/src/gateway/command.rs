@@ -153,10 +153,14 @@ impl Arguments {
             .iter()
             .map(|path| read(path))
             .map(|one| Ok((one.name.clone(), one.text.at(|| one.name)?)));
-        let template =
-            Template { settings, scripts: scripts.collect::<Result<_>>()?, is_private: self.private };
+        let template = Template {
+            settings,
+            scripts: scripts.collect::<Result<_>>()?,
+            is_private: self.private,
+            folders: configuration.get(&flott_schema::config::options::SQL_GATEWAY_FOLDERS)?,
+        };
         // A mistake shows now, and not to each client.
-        crate::session::on_large_stack(|| Runner::new(&template, Vec::new()).map(drop))?;
+        crate::session::on_large_stack(|| Runner::new(&template, &Default::default(), Vec::new()).map(drop))?;
         Ok(template)
     }
 

@@ -58,10 +58,10 @@ impl Endpoint for Sessions {
                 ("GET", ["info"]) => json!({"productName": "Flott", "version": env!("CARGO_PKG_VERSION")}),
                 ("POST", ["sessions"]) => {
                     let properties = body::<Opening>(&call)?.properties.into_iter().flatten().collect();
-                    json!({"sessionHandle": self.open(&call.caller, properties).await?})
+                    json!({"sessionHandle": self.open(&call, properties).await?})
                 }
                 ("DELETE", ["sessions", handle]) => {
-                    self.get(handle, &call.caller)?;
+                    self.get(handle, &call)?;
                     self.close(handle);
                     json!({"status": Status::Closed})
                 }
@@ -78,14 +78,10 @@ impl Endpoint for Sessions {
                     let uri = |token| {
                         format!("/{version}/sessions/{session}/operations/{operation}/result/{token}{query}")
                     };
-                    return self
-                        .get(session, &call.caller)?
-                        .operation(operation)?
-                        .fetch(token, format, &uri)
-                        .await;
+                    return self.get(session, &call)?.operation(operation)?.fetch(token, format, &uri).await;
                 }
                 (_, ["sessions", handle, rest @ ..]) => {
-                    self.in_session(&*self.get(handle, &call.caller)?, rest, &call).await?
+                    self.in_session(&*self.get(handle, &call)?, rest, &call).await?
                 }
                 _ => return Err(not_found(&call)),
             }))

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use flott::internal::storage;
 use flott_dataflow::function::catch_panic;
+use flott_schema::job::OWNER_KEY;
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_syntax::{Action, Command, Write, is_complete, located};
@@ -16,6 +17,7 @@ use tokio::sync::oneshot;
 
 use super::operation::{Buffer, Operation, Status};
 use super::{Answer, Refusal, refusal};
+use crate::confinement::Confinement;
 use crate::output::{Collector, SharedOutput};
 use crate::session::{ReadyJob, Session, is_client};
 use crate::settings::{DML_SYNC, Pairs};
@@ -34,6 +36,15 @@ pub struct Template {
     pub scripts: Vec<(String, String)>,
     /// One program has the gateway to itself.
     pub is_private: bool,
+    /// For users of the role `sql`.
+    pub folders: Vec<String>,
+}
+
+/// The user of a session.
+#[derive(Default)]
+pub struct Caller {
+    pub name: String,
+    pub is_confined: bool,
 }
 
 #[derive(Deserialize)]
@@ -77,12 +88,12 @@ async fn received<T>(answer: oneshot::Receiver<Result<T>>) -> Answer<T> {
 }
 
 impl Mailbox {
-    pub async fn open(template: Arc<Template>, properties: Pairs) -> Answer<Self> {
+    pub async fn open(template: Arc<Template>, caller: Caller, properties: Pairs) -> Answer<Self> {
         let ((sender, tasks), (opened, answer)) = (sync_channel(MAILBOX_MAX), oneshot::channel());
         let mailbox = Mailbox(sender);
         let thread =
             std::thread::Builder::new().name("flott-session".into()).stack_size(flott_syntax::STACK_BYTES);
-        let spawned = thread.spawn(move || match guarded(|| Runner::new(&template, properties)) {
+        let spawned = thread.spawn(move || match guarded(|| Runner::new(&template, &caller, properties)) {
             Ok(mut runner) => {
                 let _ = opened.send(Ok(()));
                 tasks.iter().for_each(|task| task(&mut runner));
@@ -143,13 +154,18 @@ fn discarded() -> SharedOutput {
 }
 
 impl Runner {
-    pub fn new(template: &Template, mut properties: Pairs) -> Result<Self> {
+    pub fn new(template: &Template, caller: &Caller, mut properties: Pairs) -> Result<Self> {
         let mut runner =
             Runner { session: Session::new(), is_private: template.is_private, jobs: Vec::new() };
+        runner.session.catalogs.confinement =
+            caller.is_confined.then(|| Confinement::new(&caller.name, &template.folders));
         // Flink's clients send their whole configuration, and JDBC tools a login.
         properties
             .retain(|(key, _)| runner.check_key(key).is_ok() && !["user", "password"].contains(&&**key));
+        properties.extend((!template.is_private).then(|| (OWNER_KEY.into(), caller.name.clone())));
         let session = &mut runner.session;
+        // The scripts are the administrator's.
+        let confinement = session.catalogs.confinement.take();
         (session.heard, session.is_detached) = (Some(Mutex::default()), true);
         session.settings.initial = [&template.settings[..], &properties].concat();
         session.settings.resolve()?;
@@ -160,11 +176,20 @@ impl Runner {
                 .and_then(|commands| session.run_all(&commands, &discarded()))
                 .map_err(|error| session.annotate(error))?;
         }
+        session.catalogs.confinement = confinement;
         Ok(runner)
     }
 
     /// Logins belong to the whole process, which sessions share.
     fn check_key(&self, key: &str) -> Result<()> {
+        self.session
+            .catalogs
+            .confinement
+            .iter()
+            .try_for_each(|confinement| confinement.check_setting(key))?;
+        if key == OWNER_KEY {
+            return Err(Error::user("a job's owner is the user of its session"));
+        }
         match !self.is_private
             && (storage::is_key(key) || key.starts_with("security.") || key.starts_with("rest."))
         {
@@ -282,6 +307,9 @@ impl Runner {
         request: &Request,
         output: &SharedOutput,
     ) -> Result<Option<ReadyJob>> {
+        if let Some(confinement) = &self.session.catalogs.confinement {
+            confinement.check(command).map_err(|error| located(command.span, error))?;
+        }
         match &command.action {
             Action::Quit => {
                 return Err(located(

@@ -11,14 +11,22 @@ use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::operation::{Operation, Status};
-use super::runner::{Mailbox, Request, Template};
-use super::{Answer, Refusal};
+use super::runner::{Caller, Mailbox, Request, Template};
+use super::{Answer, Call, Refusal};
 use crate::settings::Pairs;
 
 /// Statements of one session that run or have unread rows.
 const ACTIVE_MAX: usize = 32;
 /// Flink's clients do not close every operation, so the oldest ended ones are forgotten beyond this number.
 const KEPT_MAX: usize = 256;
+
+const LOGGED_BYTES_MAX: usize = 8 << 10;
+
+fn logged(statement: &str) -> String {
+    let mut masked = crate::secrets::mask(&flott_syntax::without_comments(statement));
+    masked.truncate(masked.floor_char_boundary(LOGGED_BYTES_MAX));
+    masked
+}
 
 pub struct Limits {
     sessions: u32,
@@ -43,6 +51,7 @@ impl Limits {
 pub struct OpenSession {
     pub mailbox: Mailbox,
     owner: String,
+    is_confined: bool,
     last_request: Mutex<Instant>,
     /// Oldest first.
     operations: Mutex<VecDeque<Arc<Operation>>>,
@@ -99,7 +108,7 @@ impl Sessions {
         Sessions { template: template.into(), limits, open: Mutex::default(), free_sessions, free_statements }
     }
 
-    pub async fn open(&self, owner: &str, properties: Pairs) -> Answer<String> {
+    pub async fn open(&self, call: &Call, properties: Pairs) -> Answer<String> {
         let _place = self.free_sessions.clone().try_acquire_owned().map_err(|_| {
             let key = options::SQL_GATEWAY_SESSIONS_MAX.key();
             Refusal::new(
@@ -107,11 +116,13 @@ impl Sessions {
                 format!("the gateway has {} open sessions; close one, or raise {key}", self.limits.sessions),
             )
         })?;
+        let caller = Caller { name: call.caller.clone(), is_confined: call.is_confined };
         let (handle, mailbox) =
-            (Uuid::new_v4().to_string(), Mailbox::open(self.template.clone(), properties).await?);
+            (Uuid::new_v4().to_string(), Mailbox::open(self.template.clone(), caller, properties).await?);
         let session = OpenSession {
             mailbox,
-            owner: owner.into(),
+            owner: call.caller.clone(),
+            is_confined: call.is_confined,
             last_request: Instant::now().into(),
             operations: Mutex::default(),
             _place,
@@ -120,9 +131,12 @@ impl Sessions {
         Ok(handle)
     }
 
-    /// To others, a session does not exist.
-    pub fn get(&self, handle: &str, caller: &str) -> Answer<Arc<OpenSession>> {
-        let found = lock(&self.open).get(handle).filter(|session| session.owner == caller).cloned();
+    /// To others a session does not exist, nor to a user who has lost the role that it was opened with.
+    pub fn get(&self, handle: &str, call: &Call) -> Answer<Arc<OpenSession>> {
+        let found = lock(&self.open)
+            .get(handle)
+            .filter(|session| session.owner == call.caller && (session.is_confined || !call.is_confined))
+            .cloned();
         found.inspect(|session| *lock(&session.last_request) = Instant::now()).ok_or_else(|| {
             Refusal::new(404, format!("the session '{handle}' does not exist: it was closed, or has expired"))
         })
@@ -158,7 +172,7 @@ impl Sessions {
         let handle = request.operation_handle.clone().filter(|_| self.template.is_private);
         let handle = handle.unwrap_or_else(|| Uuid::new_v4().to_string());
         let operation = Arc::new(Operation::new(handle, place, request.timeout()));
-        tracing::info!(who = session.owner, operation = operation.handle, "statement");
+        tracing::info!(who = session.owner, operation = operation.handle, sql = ?logged(&request.statement), "statement");
         session.mailbox.execute(request, operation.clone())?;
         operations.push_back(operation.clone());
         Ok(operation)

@@ -3,17 +3,14 @@
 use flott::client::{Client, ClientError};
 use flott_schema::calendar::date_text;
 use flott_schema::config::options;
-use flott_schema::{Error, Result, variables};
+use flott_schema::{Error, Result};
 
 use crate::output::SharedOutput;
 use crate::settings::Resolved;
 use crate::show;
 
 fn client(settings: &Resolved) -> Result<Client> {
-    let addresses = std::env::var(variables::SUBMIT).ok().filter(|addresses| !addresses.is_empty());
-    let addresses =
-        addresses.ok_or_else(|| Error::user("SHOW JOBS and STOP JOB need a cluster: name one with -m"))?;
-    Client::new(addresses.parse()?, &settings.engine)
+    crate::cluster::client(&settings.engine, "SHOW JOBS and STOP JOB need")
 }
 
 pub fn show_jobs(settings: &Resolved, output: &SharedOutput) -> Result<()> {
@@ -27,13 +24,21 @@ pub fn show_jobs(settings: &Resolved, output: &SharedOutput) -> Result<()> {
 
 pub fn stop_job(
     id: &str,
-    with_savepoint: bool,
-    with_drain: bool,
+    (with_savepoint, with_drain): (bool, bool),
+    only_of: Option<&str>,
     settings: &Resolved,
     output: &SharedOutput,
 ) -> Result<()> {
     let client = client(settings)?;
     let job = client.find_live_job(id)?.jid;
+    if let Some(user) = only_of
+        && client.get::<serde_json::Value>(&format!("/jobs/{job}")).map_err(ClientError::into_error)?["owner"]
+            != user
+    {
+        return Err(Error::user(format!(
+            "job {job} is not {user}'s, and the role 'sql' may stop only its own jobs"
+        )));
+    }
     if !with_savepoint {
         return client.cancel(&job).map_err(ClientError::into_error);
     }

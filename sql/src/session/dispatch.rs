@@ -1,5 +1,7 @@
 //! Which code runs which statement.
 
+use flott::commands::ONLY_PLAN;
+use flott_schema::job::UPGRADE_KEY;
 use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::Spanned;
 use flott_syntax::{Action, Command, ObjectKind, TableChange, located};
@@ -29,6 +31,12 @@ impl Session {
         }
         match &command.action {
             Action::Query(query) => self.select(query, command, settings, output, has_next).map(Some),
+            Action::Writes(_)
+                if let (Some(ONLY_PLAN), Some(path)) =
+                    (settings.engine.text(UPGRADE_KEY), &self.settings.savepoint) =>
+            {
+                self.explain_restore(path, (&command.action, &command.text), settings, output).map(|()| None)
+            }
             Action::Writes(writes) => self.write(writes, command, settings, has_next).map(Some),
             _ => self.dispatch_without_job(command, settings, output).map(|()| None),
         }
@@ -75,7 +83,8 @@ impl Session {
             }
             Action::ShowJobs => cluster::show_jobs(&settings, output),
             Action::StopJob { id, with_savepoint, with_drain } => {
-                cluster::stop_job(id, *with_savepoint, *with_drain, &settings, output)
+                let only_of = self.catalogs.confinement.as_ref().map(|confinement| &*confinement.user);
+                cluster::stop_job(id, (*with_savepoint, *with_drain), only_of, &settings, output)
             }
             Action::Explain(inner) => self.explain(inner, &settings, output),
             Action::ExplainRestore(path, inner) => {

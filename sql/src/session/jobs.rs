@@ -6,6 +6,8 @@ use flott::internal::{JobControl, Launch, PreparedJob};
 use flott_planner::Plan;
 use flott_schema::Result;
 use flott_schema::config::options;
+use flott_schema::sync::lock;
+use flott_syntax::Position;
 use flott_syntax::ast::Query;
 use flott_syntax::{Action, Command, Write};
 use flott_types::connector::Changelog;
@@ -93,6 +95,12 @@ impl Session {
         };
         if let Action::Writes(_) = statement.action {
             warnings.extend(checkpoints::settle(&mut plan, settings)?);
+            // The shell itself places the error of a single statement that it runs.
+            if is_client()? || plan.sink_names().count() > 1 {
+                let sources = lock(&self.catalogs.sources);
+                let line_of = |at: Position| Some(format!("{}:{}", sources.text(at.text)?.0, at.line));
+                plan.locate(|span| Position::at(span).and_then(line_of).unwrap_or_default());
+            }
         }
         if let Some(hosts) = self.catalogs.functions.used_hosts() {
             settings.for_planning.push((flott_hosts::Settings::JARS.into(), hosts.jars().join(";")));

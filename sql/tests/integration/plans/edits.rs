@@ -46,7 +46,7 @@ const EDITS: [(&str, &str, &[&str]); 20] = [
     (
         "COUNT(*)",
         "COUNT(*) + MIN(total)",
-        &["refused .. lacks MIN(SUM( .. to start it empty", "refused .. to drop it"],
+        &["refused .. is new over updating input .. to start it empty", "refused .. to drop it"],
     ),
     (
         "b.id, a.n",
@@ -98,7 +98,7 @@ fn an_edit_keeps_the_state_that_still_means_the_same() {
     check(
         &job.path,
         &format!("{ACCEPT}{DROP}{replaced}"),
-        &["starts empty .. lacks MIN(", "dropped .. COUNT(*)"],
+        &["starts empty .. is new over updating input", "dropped .. COUNT(*)"],
     )
     .unwrap();
     let zoned = format!("SET 'table.local-time-zone' = 'Asia/Tokyo'; {ACCEPT} {script}");
@@ -195,4 +195,40 @@ fn a_hint_that_moves_a_scan_to_a_namesake_changes_the_statement() {
     check(&job.path, &script([300, 400, 300]), &[]).unwrap();
     check(&job.path, &script([300, 400, 400]), &["refused .. GroupAggregate", "refused .. to drop it"])
         .unwrap();
+}
+
+#[test]
+fn aggregates_may_be_added_removed_reordered_and_changed() {
+    let insert = |calls: &str| set_of(&format!("INSERT INTO sums SELECT k, {calls} FROM t GROUP BY k;"));
+    let first =
+        Killed::when(&(tables(20) + &insert("SUM(CAST(CAST(n AS STRING) AS BIGINT)), MAX(id)")), |_| true);
+    let ids = |k: i64| (1..=ROWS as i64).filter(move |id| id % 7 == k);
+    let (total, max) = (|k| ids(k).map(|id| id * id % 101).sum::<i64>(), |k| ids(k).max().unwrap());
+    let restored = |job: &Killed, settings: &str, calls: &str| {
+        last(added(&job.restore(&format!("{settings}{}{}", tables(FAST), insert(calls))), "sums"))
+    };
+    let sum = "SUM(TRY_CAST(CAST(n AS STRING) AS BIGINT))";
+    assert_eq!(
+        restored(&first, "", &format!("{sum}, MAX(id)")),
+        (0..7).map(|k| (k, vec![total(k), max(k)])).collect()
+    );
+    assert_eq!(
+        restored(&first, ACCEPT, &format!("MAX(id), {sum}")),
+        (0..7).map(|k| (k, vec![max(k), total(k)])).collect()
+    );
+
+    let edited = format!("MIN(id), {sum}");
+    check(&first.path, &(tables(FAST) + &insert(&edited)), &["refused .. accept-changed-query"]).unwrap();
+    let told =
+        ["kept .. MIN(id) counts only the rows after the snapshot .. counts all rows .. MAX(id) is removed"];
+    check(&first.path, &format!("{ACCEPT}{}{}", tables(FAST), insert(&edited)), &told).unwrap();
+    let second = format!(
+        "{ACCEPT} SET 'execution.state-recovery.path' = '{}'; {}{}",
+        first.path,
+        tables(20),
+        insert(&edited)
+    );
+    // The edit needs no consent again.
+    let rows = restored(&Killed::when(&second, |_| true), "", &edited);
+    assert!((0..7).all(|k| rows[&k][0] > 20 && rows[&k][1] == total(k)), "{rows:?}");
 }

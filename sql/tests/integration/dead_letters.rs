@@ -1,0 +1,83 @@
+//! Bad rows fail a job with their place, or go to its dead-letter table.
+
+use std::path::Path;
+
+use crate::harness::{BATCH, FOUR_TASKS, STREAMING, Way};
+
+const LETTERS: &str = "SET 'table.exec.dead-letter.table' = 'letters';";
+const INSERT: &str = "INSERT INTO amounts SELECT id, shop, CAST(amount AS INT) FROM payments";
+
+fn tables(folder: &Path) -> String {
+    let files = |name: &str, format: &str| {
+        format!(
+            "WITH ('connector' = 'filesystem', 'path' = '{}/{name}', 'format' = '{format}');",
+            folder.display()
+        )
+    };
+    format!(
+        "CREATE TABLE payments (id INT, shop STRING, amount STRING) {}
+        CREATE TABLE amounts (id INT, shop STRING NOT NULL, amount INT) {}
+        CREATE TABLE letters (id STRING, failed_at TIMESTAMP_LTZ(3), place STRING, reason STRING, data STRING) {}",
+        files("in.json", "json"),
+        files("amounts", "csv"),
+        files("letters", "json")
+    )
+}
+
+/// Runs the `INSERT` over rows whose amounts are given, each after a good one.
+fn run(way: &Way, settings: &str, bad: &[&str]) -> (tempfile::TempDir, Result<(), String>) {
+    let folder = tempfile::tempdir().unwrap();
+    let lines = bad
+        .iter()
+        .enumerate()
+        .map(|(id, line)| format!("{{\"id\": {id}, \"shop\": \"a\", \"amount\": \"7\"}}\n{line}\n"));
+    std::fs::write(folder.path().join("in.json"), String::from_iter(lines)).unwrap();
+    let ran = way.execute(&(tables(folder.path()) + settings), INSERT).unwrap().map(drop);
+    (folder, ran)
+}
+
+const NOT_A_NUMBER: &str = r#"{"id": 8, "shop": "b", "amount": "n/a"}"#;
+
+#[test]
+fn by_default_a_bad_row_fails_with_its_value_and_its_line() {
+    let error = run(&STREAMING, "", &[NOT_A_NUMBER]).1.unwrap_err();
+    assert!(["'n/a'", "in.json: line 2", "TRY_CAST"].iter().all(|part| error.contains(part)), "{error}");
+}
+
+#[test]
+fn rows_that_fail_in_decoding_in_an_expression_or_at_the_sink_become_letters() {
+    for way in [&STREAMING, &FOUR_TASKS, &BATCH] {
+        let (folder, ran) = run(way, LETTERS, &["{oops", NOT_A_NUMBER, r#"{"id": 9, "amount": "1"}"#]);
+        ran.unwrap();
+        let rows = |query: &str| BATCH.table(&tables(folder.path()), query).unwrap()[1..].to_vec();
+        assert_eq!(
+            rows("SELECT id, amount FROM amounts ORDER BY id"),
+            ["0 | 7", "1 | 7", "2 | 7"],
+            "{}",
+            way.name
+        );
+        let letters =
+            rows("SELECT data, place, reason FROM letters WHERE failed_at IS NOT NULL ORDER BY data");
+        let wanted = [
+            &[r#""amount":"n/a""#, "in.json: line 4", "cannot"][..],
+            &[r#""id":"9""#, "NOT NULL"],
+            &["{oops", "line 2"],
+        ];
+        assert_eq!(letters.len(), wanted.len(), "{}: {letters:#?}", way.name);
+        for (letter, parts) in letters.iter().zip(wanted) {
+            assert!(parts.iter().all(|part| letter.contains(part)), "{}: {letter}", way.name);
+        }
+        assert_eq!(rows("SELECT COUNT(DISTINCT id) FROM letters"), ["3"]);
+    }
+}
+
+#[test]
+fn too_many_bad_rows_fail_the_job() {
+    let limit = |max: usize| format!("{LETTERS} SET 'table.exec.dead-letter.max-per-minute' = '{max}';");
+    run(&STREAMING, &limit(5), &[NOT_A_NUMBER; 5]).1.unwrap();
+    let error = run(&STREAMING, &limit(4), &[NOT_A_NUMBER; 5]).1.unwrap_err();
+    assert!(
+        error.contains("more than 4 rows were bad within a minute") && error.contains("'n/a'"),
+        "{error}"
+    );
+}

@@ -1,0 +1,218 @@
+//! The state of a running job, read with SQL, against the same query as a batch job.
+
+use std::fmt::Write;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use crate::harness::{BATCH, check_all, same_rows};
+
+const ROWS: usize = 3000;
+/// The last row's time is 00:50:00, and the watermark trails by 20 minutes.
+const OPEN: &str = "window_end > TIMESTAMP '2026-01-01 00:30:00'";
+
+/// A name, the operator and state, the job's query, and two queries with the same result: of the state `s`, and of the input.
+/// Without the last, the job's query `q` serves.
+const CASES: [[&str; 5]; 14] = [
+    [
+        "sums",
+        "GroupAggregate",
+        "SELECT k, SUM(n) AS total, MAX(s) AS last_s, COUNT(DISTINCT n) AS kinds, STDDEV_POP(n) AS spread FROM t GROUP BY k",
+        "SELECT k, total, last_s, kinds, spread FROM s",
+        "SELECT * FROM q",
+    ],
+    [
+        "one",
+        "GroupAggregate",
+        "SELECT s, k, COUNT(*) AS c FROM t GROUP BY s, k",
+        "SELECT s, k, c FROM s WHERE s = 's3' AND k = 0",
+        "SELECT * FROM q WHERE s = 's3' AND k = 0",
+    ],
+    [
+        "hops",
+        "WindowAggregate",
+        "SELECT k, window_start, window_end, SUM(n) AS total FROM TABLE(HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '7' MINUTE, INTERVAL '21' MINUTE)) GROUP BY k, window_start, window_end",
+        "SELECT k, window_start, window_end, total FROM s",
+        "SELECT * FROM q WHERE OPEN",
+    ],
+    [
+        "kinds",
+        "WindowAggregate",
+        "SELECT s, window_end, COUNT(DISTINCT n) AS c FROM TABLE(CUMULATE(TABLE t, DESCRIPTOR(ts), INTERVAL '7' MINUTE, INTERVAL '42' MINUTE)) GROUP BY s, window_start, window_end",
+        "SELECT s, window_end, c FROM s",
+        "SELECT * FROM q WHERE OPEN",
+    ],
+    [
+        "spreads",
+        "WindowAggregate",
+        "SELECT k, window_end, STDDEV_POP(n) AS spread FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '7' MINUTE)) GROUP BY k, window_start, window_end",
+        "SELECT k, window_end, spread FROM s WHERE k = 4",
+        "SELECT * FROM q WHERE OPEN AND k = 4",
+    ],
+    [
+        "visits",
+        "SessionAggregate",
+        "SELECT k, window_end, SUM(n) AS total FROM TABLE(SESSION(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL '20' SECOND)) GROUP BY k, window_start, window_end",
+        "SELECT k, window_end, total FROM s",
+        "SELECT * FROM q WHERE OPEN",
+    ],
+    [
+        "stays",
+        "SessionAggregate",
+        "SELECT s, window_end, COUNT(DISTINCT id) AS c FROM TABLE(SESSION(TABLE t PARTITION BY s, DESCRIPTOR(ts), INTERVAL '30' SECOND)) GROUP BY s, window_start, window_end",
+        "SELECT s, window_end, c FROM s",
+        "SELECT * FROM q WHERE OPEN",
+    ],
+    [
+        "short",
+        "Rank",
+        "SELECT k, id, rn FROM (SELECT k, id, ROW_NUMBER() OVER (PARTITION BY k ORDER BY n DESC, id) AS rn FROM t) WHERE rn <= 3",
+        "SELECT k, id, rownum FROM s",
+        "SELECT * FROM q",
+    ],
+    [
+        "long",
+        "Rank",
+        "SELECT k, id, rn FROM (SELECT k, id, ROW_NUMBER() OVER (PARTITION BY k ORDER BY n, id) AS rn FROM t) WHERE rn <= 700",
+        "SELECT k, id, rownum FROM s",
+        "SELECT * FROM q",
+    ],
+    [
+        "inner_join",
+        "Join left",
+        "SELECT a.id, a.s, b.n FROM t a JOIN t b ON a.k = b.id",
+        "SELECT k, id, s FROM s",
+        "SELECT k, id, s FROM t WHERE k IS NOT NULL",
+    ],
+    [
+        "outer_join",
+        "Join left",
+        "SELECT a.id, a.s, b.n FROM t a LEFT JOIN t b ON a.k = b.n + 1000",
+        "SELECT k, id, s FROM s WHERE k = 0",
+        "SELECT k, id, s FROM t WHERE k = 0",
+    ],
+    [
+        "updates",
+        "Join right",
+        "SELECT a.id, b.c FROM t a JOIN (SELECT n, COUNT(*) AS c FROM t GROUP BY n) b ON a.id = b.n",
+        "SELECT * FROM s",
+        "SELECT n, COUNT(*) FROM t GROUP BY n",
+    ],
+    [
+        "near",
+        "IntervalJoin left",
+        "SELECT a.id, b.n FROM t a JOIN t b ON a.k = b.id AND b.ts BETWEEN a.ts - INTERVAL '1' HOUR AND a.ts + INTERVAL '1' HOUR",
+        "SELECT k, id FROM s",
+        "SELECT k, id FROM t WHERE k IS NOT NULL",
+    ],
+    ["seen", "GroupAggregate", "SELECT COUNT(*) AS c FROM t", "SELECT c FROM s", "SELECT * FROM q"],
+];
+
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        _ = self.0.kill();
+        _ = self.0.wait();
+    }
+}
+
+fn the_state_is_that_of_the_rows_so_far(backend: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let (place, mut rows) = (folder.path().display(), String::new());
+    for id in 1..=ROWS {
+        // A third of the rows have one key.
+        let k = if id % 3 == 0 { 0 } else { id * id % 23 };
+        _ = writeln!(
+            rows,
+            "{id},{k},{},s{},2026-01-01 00:{:02}:{:02}",
+            id * 7 % 101,
+            id % 5,
+            id / 60,
+            id % 60
+        );
+    }
+    std::fs::create_dir(folder.path().join("in")).unwrap();
+    std::fs::write(folder.path().join("in/rows.csv"), rows).unwrap();
+    let table = |more: &str| {
+        format!(
+            "CREATE TABLE t (id BIGINT, k BIGINT, n BIGINT, s STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '20' MINUTE)
+            WITH ('connector' = 'filesystem', 'path' = '{place}/in', 'format' = 'csv'{more});"
+        )
+    };
+    let inserts = CASES.map(|[name, _, query, ..]| {
+        format!("CREATE TABLE `{name}` WITH ('connector' = 'blackhole') AS {query};")
+    });
+    let script = format!(
+        "SET 'state.backend.type' = '{backend}'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '256 kb';
+        SET 'execution.checkpointing.interval' = '500 ms'; SET 'execution.checkpointing.dir' = '{place}/checkpoints';
+        SET 'table.exec.source.idle-timeout' = '200 ms'; SET 'table.exec.state.ttl' = '1 d'; {} EXECUTE STATEMENT SET BEGIN {} END",
+        table(", 'source.monitor-interval' = '1 h'"),
+        inserts.concat()
+    );
+    let mut shell = Command::new(env!("CARGO_BIN_EXE_flott-sql"));
+    shell.env_remove(flott::client::COORDINATOR_VARIABLE).env("TMPDIR", folder.path()).stdout(Stdio::null());
+    let mut job = Running(shell.args(["-p", "2", "-e", &script]).spawn().unwrap());
+
+    let state = |[name, operator, _, query, _]: [&str; 5]| {
+        let folders =
+            std::fs::read_dir(folder.path().join("checkpoints")).map_err(|error| error.to_string())?;
+        let path = folders.flatten().next().ok_or("no job yet")?.path();
+        let (kind, side) = operator.split_once(' ').unwrap_or((operator, ""));
+        let options = format!("'operator.uid' = '{name}/{kind}-1', 'state.name' = '{side}'");
+        let table = BATCH.table(
+            "",
+            &format!("WITH s AS (SELECT * FROM '{}' /*+ OPTIONS({options}) */) {query}", path.display()),
+        );
+        table.map(|lines| lines[1..].to_vec())
+    };
+    let check = |case: &[&str; 5]| {
+        let wanted =
+            BATCH.table(&table(""), &format!("WITH q AS ({}) {}", case[2], case[4].replace("OPEN", OPEN)))?;
+        assert!(wanted.len() > 1, "{}", case[0]);
+        state(*case)
+            .and_then(|found| same_rows(&wanted[1..], &found))
+            .map_err(|error| format!("{}: {error}", case[0]))
+    };
+    // The windows close a moment after the last row.
+    let started = Instant::now();
+    while let Err(error) = check(&CASES[13]).and_then(|()| check(&CASES[2])) {
+        assert!(
+            job.0.try_wait().unwrap().is_none() && started.elapsed() < Duration::from_secs(120),
+            "{error}"
+        );
+        std::thread::sleep(Duration::from_millis(300));
+    }
+    check_all("states", &CASES, check);
+    let error = state(["sums", "Join", "", "SELECT * FROM s", ""]).unwrap_err();
+    assert!(
+        error.contains("'operator.uid' = 'sums/GroupAggregate-1': GroupAggregate[")
+            && error.contains("(k, total, "),
+        "{error}"
+    );
+}
+
+#[test]
+fn of_rocksdb() {
+    the_state_is_that_of_the_rows_so_far("rocksdb");
+}
+
+#[test]
+fn of_the_heap() {
+    the_state_is_that_of_the_rows_so_far("hashmap");
+}
+
+#[test]
+fn typed_state_of_the_first_release_has_its_fields_as_columns() {
+    let released = std::path::Path::new(flott_testing::crate_folder()).join("../tests/released/v1");
+    for (snapshot, row) in [
+        ("native/snapshot", "31 | 100"),
+        ("canonical/snapshot", "18 | 87"),
+        ("checkpoint/snapshots", "39 | 100"),
+    ] {
+        let query = format!(
+            "SELECT `count`, largest FROM '{}' /*+ OPTIONS('operator.uid' = 'accounts') */ WHERE `key` = 'customer-1'",
+            released.join(snapshot).display()
+        );
+        assert_eq!(BATCH.table("", &query).unwrap()[1..], [row], "{snapshot}");
+    }
+}
