@@ -31,7 +31,7 @@ export default defineConfig({
     assetsInlineLimit: 0,
     cssCodeSplit: false,
     // Names that stay, since the coordinator knows its files by them.
-    rollupOptions: { output: { entryFileNames: 'page.js', assetFileNames: 'page[extname]' } },
+    rollupOptions: { output: { entryFileNames: 'page.js', chunkFileNames: '[name].js', assetFileNames: 'page[extname]' } },
   },
   server: {
     proxy: {

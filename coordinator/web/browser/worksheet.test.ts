@@ -32,13 +32,15 @@ afterAll(async () => {
 const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
 const texts = (selector: string) => expect.poll(() => page.locator(selector).allInnerTexts(), PATIENT);
 const running = () => expect.poll(async () => (await cluster.ask<Record<string, number>>('overview'))['jobs-running'], PATIENT);
+const editor = () => page.getByRole('textbox', { name: 'SQL' });
 const run = async (sql: string) => {
-  await page.locator('textarea').fill(sql);
+  await editor().fill(sql);
   await page.keyboard.press('Control+Enter');
 };
 
 test('a live result updates in place, as a table and a chart, and leads to its job', async () => {
-  await click('Run');
+  await editor().click();
+  await click('Run all');
   await expect.poll(async () => Number(await page.locator('tbody td').nth(1).innerText()), PATIENT).toBeGreaterThan(12);
   await texts('tbody tr').toHaveLength(6);
   await page.locator('summary', { hasText: 'orders' }).click();
@@ -52,15 +54,16 @@ test('a live result updates in place, as a table and a chart, and leads to its j
   await page.goBack();
   await click('Stop');
   await running().toBe(0);
+  await editor().press('Control+End');
   await click('Plan');
   await texts('.worksheet pre').toEqual([expect.stringContaining('GroupAggregate')]);
 });
 
 test('the editor completes names, and marks an error where it is', async () => {
-  await page.locator('textarea').fill('SELECT amo');
+  await editor().fill('SELECT amo');
   await page.getByRole('option', { name: 'amount' }).waitFor();
   await page.keyboard.press('Tab');
-  expect(await page.locator('textarea').inputValue()).toBe('SELECT amount');
+  expect(await editor().innerText()).toBe('SELECT amount');
   await run("SELECT shop,\n  '😀', amout FROM orders");
   await texts('.editor mark').toEqual(['amout']);
   await texts('.mistake').toEqual([expect.stringMatching(/^Line 2: unknown column/)]);
@@ -74,6 +77,42 @@ test('markup stays text, and the download has no formula', async () => {
   const lines = [`\ufeff"'=<b>","f","n","nothing"`, `"<img src=x onerror=""alert(1)"">","'=1+1",-5,`, ''];
   expect(readFileSync(await download.path(), 'utf8').split('\r\n')).toEqual(lines);
   expect(wrong).toEqual([]);
+});
+
+test('only the statement at the cursor runs, and the history brings it back', async () => {
+  await editor().fill("SELECT 'first' AS a;\nSELECT 'second' AS b;");
+  await editor().press('Control+Home');
+  await page.keyboard.press('Control+Enter');
+  await texts('tbody td').toEqual(['first']);
+  await run("SELECT 'third' AS c");
+  await texts('tbody td').toEqual(['third']);
+  await page.locator('.history summary').click();
+  await click("SELECT 'first' AS a;");
+  await page.keyboard.press('Control+Enter');
+  await texts('tbody td').toEqual(['first']);
+});
+
+test("a job's page shows rows, a frequent key and the source of the watermark, all as text", async () => {
+  const markup = '<img src=x onerror=alert(1)>';
+  await cluster.sql(`SET 'pipeline.name' = 'watched'; SET 'parallelism.default' = '2';
+    CREATE TABLE clicks (n INT, \`at\` AS LOCALTIMESTAMP, WATERMARK FOR \`at\` AS \`at\`) WITH (
+      'connector' = 'datagen', 'rows-per-second' = '400', 'fields.n.min' = '1', 'fields.n.max' = '3');
+    CREATE TABLE counts (page STRING, clicks BIGINT) WITH ('connector' = 'blackhole');
+    INSERT INTO counts SELECT '${markup}' || CAST(n AS STRING) AS page, COUNT(*) FROM clicks GROUP BY '${markup}' || CAST(n AS STRING)`);
+  const { jobs } = await cluster.ask<{ jobs: { jid: string; name: string }[] }>('jobs/overview');
+  const id = jobs.find(job => job.name === 'watched')?.jid;
+  await page.goto(`http://${cluster.address}/#/jobs/${id}`);
+  await texts('.suspects p').toEqual([expect.stringMatching(/watermark waits for subtask . of .*clicks/), expect.stringContaining(markup)]);
+  await page.getByRole('link', { name: 'Rows', exact: true }).click();
+  await page.getByLabel('Filter').fill(`page=${markup}2`);
+  await page.keyboard.press('Enter');
+  await expect.poll(async () => new Set(await page.locator('tbody td:nth-child(2)').allInnerTexts()), PATIENT).toEqual(new Set([`${markup}2`]));
+  expect(await barriers(page)).toEqual([]);
+  await picture(page, 'rows', {});
+  expect(wrong).toEqual([]);
+  await fetch(`http://${cluster.address}/jobs/${id}?mode=cancel`, { method: 'PATCH' });
+  await running().toBe(0);
+  await page.goto(`http://${cluster.address}/#/sql`);
 });
 
 test('a reload keeps the tables, and leaves no job behind', async () => {

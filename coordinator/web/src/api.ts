@@ -33,7 +33,7 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
   const signal = init.signal ? AbortSignal.any([init.signal, deadline]) : deadline;
   const answer = await fetch(path, { ...init, headers, signal, cache: 'no-store' });
   const role = answer.headers.get('x-flott-role');
-  if (role) mayOnlySee = role === 'see';
+  if (role) mayOnlySee = role === 'see' || role === 'sql';
   if (!answer.ok) throw new ApiError(answer.status, await messageOf(answer));
   return answer;
 }

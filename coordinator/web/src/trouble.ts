@@ -97,6 +97,10 @@ function ofRunning(job: JobSummary, health: JobHealth, now: number): Trouble[] {
       found.push({ level: 'warn', text: `No checkpoint has been completed for ${duration(now - since)}, ${due}` });
     }
   }
+  const savepoints = health['scheduled-savepoints'];
+  if (savepoints) {
+    found.push({ level: 'warn', text: `Scheduled savepoints have failed ${times(savepoints['failed-in-a-row'])} in a row${because(savepoints['last-failure'])}` });
+  }
   if (health.failure && health.restarts > 0 && now - health.failure.timestamp < NEWS_MS) {
     const when = ago(health.failure.timestamp, now);
     found.push({ level: 'warn', text: `Restarted ${when} (${times(health.restarts)} so far) after a failure${failure(health)}` });

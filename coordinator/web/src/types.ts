@@ -39,6 +39,7 @@ export interface JobHealth {
     'failed-in-a-row': number;
     'last-failure': string | null;
   };
+  'scheduled-savepoints'?: { 'failed-in-a-row': number; 'last-failure': string };
   bottleneck: { id: string; name: string; 'held-up': number } | null;
   'tasks-heard': number;
   /** Workers that have stopped reporting on running tasks. */
@@ -68,6 +69,7 @@ export interface PlanNode {
 }
 
 export interface Job {
+  owner?: string;
   jid: string;
   name: string;
   state: JobState;
@@ -123,6 +125,17 @@ export interface Figures {
   bottleneck: string | null;
   vertices: VertexFigures[];
   edges?: EdgeFigures[];
+  'watermark-holder'?: { vertex: string; name: string; subtask: number; watermark: number | null; highest: number | null };
+  /** Missing for those who may only see. */
+  'frequent-keys'?: { vertex: string; key: string; percent: number }[];
+}
+
+export interface RowSample {
+  operator: string;
+  operators: string[];
+  columns: string[];
+  rows: { kind: string; values: (string | null)[] }[];
+  emitted: number;
 }
 
 /** A function, the number of samples that were in it, and the functions it called. */

@@ -15,10 +15,12 @@ import { Exceptions } from './exceptions';
 import { Flames } from './flames';
 import { Graph } from './graph';
 import { Latency } from './latency';
+import { Rows } from './rows';
 import { Scaling } from './scaling';
 import { Settings } from './settings';
 import { Sql } from './sql';
 import { Subtasks } from './subtasks';
+import { Suspects } from './suspects';
 import { Trends } from './trends';
 import { Vertices } from './vertices';
 
@@ -31,6 +33,7 @@ interface Properties {
 const TABS: [string, string][] = [
   ['', 'Graph'],
   ['sql', 'SQL'],
+  ['rows', 'Rows'],
   ['latency', 'Latency'],
   ['flames', 'Flame graph'],
   ['checkpoints', 'Checkpoints'],
@@ -88,10 +91,11 @@ export function Job({ id, query, config }: Properties) {
         {mine && mine.restarts > 0 && <Figure name="restarts" value={String(mine.restarts)} />}
         {mine && job.state === 'RUNNING' && mine['tasks-heard'] > 0 && <Figure name="in" value={rate(mine['records-per-second'])} />}
         <Figure name="mode" value={job['job-type'].toLowerCase()} />
+        {job.owner && <Figure name="owner" value={job.owner} />}
         <Figure name="id" value={<code>{job.jid}</code>} />
       </p>
       <nav class="tabs" aria-label="Of this job">
-        {TABS.filter(([name]) => name !== 'sql' || sql).map(([name, text]) => (
+        {TABS.filter(([name]) => !['sql', 'rows'].includes(name) || sql).map(([name, text]) => (
           <a key={name} href={to(['jobs', id], { view: name, vertex: name === 'flames' ? (vertex?.id ?? figures?.bottleneck ?? undefined) : undefined })} aria-current={view === name ? 'page' : undefined}>
             {text}
           </a>
@@ -106,6 +110,8 @@ export function Job({ id, query, config }: Properties) {
     switch (view) {
       case 'sql':
         return sql && <Sql job={job} sql={sql} />;
+      case 'rows':
+        return <Rows key={path} path={path} />;
       case 'latency':
         return <Latency job={job} figures={figures} />;
       case 'flames': {
@@ -124,6 +130,7 @@ export function Job({ id, query, config }: Properties) {
         return (
           <>
             <Graph job={job} figures={figures} selected={vertex?.id} />
+            <Suspects job={job} figures={figures} />
             <Trends key={vertex?.id} path={path} vertex={vertex?.id} />
             {vertex ? (
               <Subtasks key={vertex.id} job={id} path={path} vertex={vertex} sql={sql} />

@@ -6,11 +6,11 @@ export const quoted = (name: string): string => `\`${name.replaceAll('`', '``')}
 const code = (text: string): string =>
   text.replace(/'[^']*'|`[^`]*`|"[^"]*"|--[^\n]*|\/\*.*?\*\//gs, found => (/^[-/]/.test(found) ? ' ' : '_').repeat(found.length));
 
-/** Where the last statement begins. A statement set counts as one. */
-export function lastStatement(text: string): number {
-  const plain = code(text).replace(/[\s;]+$/, '');
-  const sets = /;\s*END$/i.test(plain) ? [...plain.matchAll(/\b(EXECUTE|BEGIN)\s+STATEMENT\s+SET\b/gi)] : [];
-  return sets.at(-1)?.index ?? plain.lastIndexOf(';') + 1;
+/** The statement at a cursor, or else the one before it. A statement set counts as one. */
+export function statementAt(text: string, cursor: number): { from: number; to: number } {
+  const statements = code(text).matchAll(/(?:EXPLAIN\s+)?(?:EXECUTE\s+|BEGIN\s+)?STATEMENT\s+SET\b.*?(?:;\s*END\b\s*;?|$)|[^\s;][^;]*;?/gis);
+  const all = [...statements].map(({ index, 0: found }) => ({ from: index, to: index + found.length }));
+  return all.findLast(({ from }) => from <= cursor) ?? all[0] ?? { from: 0, to: 0 };
 }
 
 export interface Mistake {
