@@ -35,6 +35,7 @@ mod flink_cli;
 mod from_checkpoints;
 mod hdfs;
 mod history;
+mod incidents;
 mod kafka;
 mod kerberos;
 mod kit_checks;

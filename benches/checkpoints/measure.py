@@ -5,6 +5,7 @@
   full-speed  CPU of joins and an aggregate with one checkpoint a second, against none
   rescale     the pause of `flott rescale`, with the state in S3
   drain       the same for `flott cluster drain-worker`
+  upgrade     the pause of `flott upgrade`, and the time of a query of one key's state, with checkpoints on a disk
   requests    S3 requests for a small checkpoint of 12 stateful tasks in one executor
   standby     from the loss of a worker to the next output
   outage      what a job does while S3 refuses connections
@@ -150,6 +151,34 @@ def drain(given: Given, folder: Path) -> str:
         return f"{size:.0f} MB: {figures}, {len(job.failures())} failures"
 
 
+def upgrade(given: Given, folder: Path) -> str:
+    with started(given, folder, 1, 1) as cluster:
+        script = folder / "job.sql"
+        script.write_text(jobs.loaded(given.megabytes))
+        job = cluster.submit(script.read_text(), {INTERVAL: "2 s"})
+        wait(lambda: job.state() and any(vertex["status"] == "FINISHED" for vertex in job.get()["vertices"]), 0.5, PATIENCE)
+        job.await_checkpoints(3, PATIENCE)
+        size, state = job.state_megabytes(), f"'{cluster.folder}/checkpoints/{job.id}' /*+ OPTIONS('state.name' = 'right') */"
+
+        def seconds(query: str, rows: int) -> float:
+            began = time.monotonic()
+            lines = subprocess.run([cluster.flott, "sql", "-e", query], capture_output=True, check=True).stdout.splitlines()
+            if len(lines) != rows + 1:
+                raise Failure(f"{query} gives {len(lines) - 1} rows")
+            return time.monotonic() - began
+
+        keys = range(1, given.megabytes * 1000, given.megabytes * 100)
+        lookup = statistics.median(seconds(f"SELECT * FROM {state} WHERE id = {key}", 1) for key in keys)
+        idle = statistics.median(seconds("SELECT 1", 1) for _ in keys)
+        with watching(cluster.folder / "log", "*/flott-executor-*.out") as outputs:
+            outputs.await_all(1, time.time() + 0.5, PATIENCE)
+            began = time.time()
+            cluster.command("upgrade", job.id, str(script), seconds=PATIENCE)
+            ended = outputs.await_all(1, time.time(), PATIENCE)
+            pause = f"longest gap in the output {outputs.longest_gap(began):.2f} s, command {ended - began:.1f} s"
+        return f"{size:.0f} MB: {pause}; `flott sql` for one key {lookup * 1000:.0f} ms, for SELECT 1 {idle * 1000:.0f} ms"
+
+
 def standby(given: Given, folder: Path) -> str:
     settings = {} if given.no_standby else {"coordinator.standby.enabled": "true"}
     with with_store(given, folder, 2, 1) as (cluster, proxy), trickling(cluster, proxy, given.megabytes, 1, settings) as (job, outputs):
@@ -226,7 +255,9 @@ def idle(given: Given, folder: Path) -> str:
         )
 
 
-MEASUREMENTS = {one.__name__.replace("_", "-"): one for one in (small, full_speed, rescale, drain, requests, standby, outage, idle)}
+MEASUREMENTS = {
+    one.__name__.replace("_", "-"): one for one in (small, full_speed, rescale, drain, upgrade, requests, standby, outage, idle)
+}
 ALSO_ON_FLINK = ["small", "full-speed", "rescale"]
 
 
@@ -235,7 +266,7 @@ def main() -> None:
     parser.add_argument("names", nargs="+", choices=[*MEASUREMENTS, "all"], metavar="NAME", help="a measurement, or all")
     add_arguments(parser)
     for flag, default, meaning in [
-        ("--megabytes", 500, "full-speed, rescale, drain, standby: the size of the state"),
+        ("--megabytes", 500, "full-speed, rescale, drain, upgrade, standby: the size of the state"),
         ("--seconds", 10, "small: the length of each run"),
         ("--interval-ms", 100, "small: between checkpoints"),
         ("--rounds", 1, "full-speed: runs of each job, of which the cheapest counts"),
