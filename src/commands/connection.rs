@@ -72,8 +72,9 @@ impl Connection {
     /// A client of the cluster, if one is named.
     pub fn named_client(&self) -> Result<Option<Client>> {
         let Some(addresses) = self.target.addresses() else { return Ok(None) };
-        let configuration =
-            crate::process_configuration()?.overlaid_with(Configuration::from_pairs(&self.properties)?);
+        // The SQL client checks its own keys, which `flott upgrade` and `flott apply` pass on.
+        let pairs = self.properties.iter().filter(|pair| !pair.starts_with("table."));
+        let configuration = crate::process_configuration()?.overlaid_with(Configuration::from_pairs(pairs)?);
         let secret = Configuration::from_pairs(known::property(addresses, &configuration))?;
         Client::new(addresses.clone(), &configuration.overlaid_with(secret)).map(Some)
     }

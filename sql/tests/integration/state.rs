@@ -50,16 +50,16 @@ const CASES: [[&str; 5]; 14] = [
     ],
     [
         "visits",
-        "SessionAggregate",
+        "WindowAggregate",
         "SELECT k, window_end, SUM(n) AS total FROM TABLE(SESSION(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL '20' SECOND)) GROUP BY k, window_start, window_end",
         "SELECT k, window_end, total FROM s",
         "SELECT * FROM q WHERE OPEN",
     ],
     [
         "stays",
-        "SessionAggregate",
+        "Window",
         "SELECT s, window_end, COUNT(DISTINCT id) AS c FROM TABLE(SESSION(TABLE t PARTITION BY s, DESCRIPTOR(ts), INTERVAL '30' SECOND)) GROUP BY s, window_start, window_end",
-        "SELECT s, window_end, c FROM s",
+        "SELECT s, window_end, COUNT(DISTINCT id) FROM s GROUP BY s, window_end",
         "SELECT * FROM q WHERE OPEN",
     ],
     [
