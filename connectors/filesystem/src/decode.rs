@@ -13,6 +13,7 @@ use flott_connectors::files::{Compression, FileReader, FileSplit, Files, LineDec
 use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_dataflow::context::{OperatorContext, Settings, TaskContext};
+use flott_dataflow::origins::Origins;
 use flott_dataflow::source::{Assignment, ReadBatch, Source, SourceReader, SplitEnumerator};
 use flott_formats::Format;
 use flott_formats::columnar::{from_file, has_nanos};
@@ -220,11 +221,13 @@ fn lines<D: LineDecoder<Record = ()>>(
     max_rows: usize,
     cx: &mut Context<'_>,
 ) -> Result<Vec<Finished>> {
-    let mut left = max_rows;
+    let (mut left, mut origins) = (max_rows, Origins::default());
     while left > 0 && !records(files.read(left.min(STEP), cx)?, is_open).is_empty() {
+        origins.append_published();
         let rows = rows_of(files.decoder_mut());
         left = if rows.row.size_bytes() < BATCH_BYTES { max_rows.saturating_sub(rows.len()) } else { 0 };
     }
+    origins.publish();
     Ok(vec![rows_of(files.decoder_mut()).finish()?])
 }
 

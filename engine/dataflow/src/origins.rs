@@ -34,6 +34,15 @@ impl Origins {
         (self.rows, self.next) = (self.rows + 1, number.wrapping_add(1));
     }
 
+    /// Adds the rows that were published last, for a reader that makes one batch of several reads.
+    pub fn append_published(&mut self) {
+        let Some(read) = CURRENT.take() else { return };
+        let first = self.rows;
+        self.texts.extend(read.texts.into_iter().map(|(row, text)| (first + row, text)));
+        self.runs.extend(read.runs.into_iter().map(|(row, number)| (first + row, number)));
+        (self.rows, self.next) = (first + read.rows, read.next);
+    }
+
     pub fn publish(self) {
         CURRENT.set(Some(self));
     }
