@@ -81,3 +81,51 @@ fn too_many_bad_rows_fail_the_job() {
         "{error}"
     );
 }
+
+#[test]
+fn a_late_row_of_a_long_file_has_its_line() {
+    let mut lines = vec![r#"{"id": 8, "shop": "b", "amount": "1"}"#; 99];
+    lines[70] = NOT_A_NUMBER;
+    let error = run(&STREAMING, "", &lines).1.unwrap_err();
+    assert!(error.contains("in.json: line 142"), "{error}");
+}
+
+/// The changes that a query over three payments writes to a table with these columns, and the data of its letters.
+fn changes_and_letters(columns: &str, query: &str) -> (String, Vec<String>) {
+    let folder = tempfile::tempdir().unwrap();
+    let lines = [(1, "x"), (2, "y"), (3, "7")]
+        .map(|(id, amount)| format!("{{\"id\": {id}, \"amount\": \"{amount}\"}}\n"));
+    std::fs::write(folder.path().join("in.json"), lines.concat()).unwrap();
+    let (tables, out) = (tables(folder.path()), folder.path().join("out"));
+    let sink = format!(
+        "CREATE TABLE o ({columns}) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json');",
+        out.display()
+    );
+    STREAMING
+        .execute(&format!("{tables}{sink}{LETTERS}"), &format!("INSERT INTO o {query}"))
+        .unwrap()
+        .unwrap();
+    let files = std::fs::read_dir(out)
+        .unwrap()
+        .flatten()
+        .filter_map(|file| std::fs::read_to_string(file.path()).ok());
+    (files.collect(), BATCH.table(&tables, "SELECT data FROM letters ORDER BY data").unwrap()[1..].to_vec())
+}
+
+#[test]
+fn a_row_that_is_retracted_leaves_no_letter_and_no_delete() {
+    let padded = "SELECT a.id, b.id FROM payments a LEFT JOIN payments b ON a.id + 1 = b.id";
+    let (changes, letters) = changes_and_letters("a INT, b INT NOT NULL", padded);
+    assert!(changes.lines().count() == 2 && !changes.contains(r#""b":null"#), "{changes}");
+    assert_eq!(letters, [r#"{"a":"3","b":null}"#]);
+
+    let last = "SELECT CAST(amount AS INT) FROM (SELECT amount, ROW_NUMBER() OVER (ORDER BY id DESC) AS rn FROM payments) WHERE rn <= 2";
+    assert_eq!(changes_and_letters("a INT", last).1, [r#"{"amount":"y"}"#]);
+}
+
+#[test]
+fn a_filter_over_an_inner_join_sends_letters() {
+    let query = "SELECT a.id FROM payments a JOIN payments b ON a.id = b.id WHERE CAST(a.amount AS INT) >= 0";
+    let (changes, letters) = changes_and_letters("a INT", query);
+    assert_eq!((changes.lines().count(), letters.len()), (1, 2), "{changes}{letters:?}");
+}

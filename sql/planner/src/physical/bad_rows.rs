@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_array::Array;
-use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput, RowKind};
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput, Kinds, RowKind};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::dead_letters::{self, Letter};
 use flott_dataflow::element::Signal;
@@ -14,6 +14,7 @@ use flott_types::text::write_value;
 use flott_types::{Type, ZoneId};
 use serde_json::Value;
 
+use super::passing;
 use super::stateless::{Calc, NotNull};
 
 /// Visits, in order, the results of parts of a batch, and the position and error of each row that has a bad value.
@@ -153,6 +154,10 @@ pub struct NullLetters {
     pub check: NotNull,
     pub key: Vec<usize>,
     pub blame: Arc<Blame>,
+    /// Whether an update comes without its old row, which must then be deleted.
+    pub is_upsert: bool,
+    /// Whether a row may be retracted, as the padded one of an outer join is, so that its letter waits.
+    pub may_pass: bool,
 }
 
 impl ColumnarOperator for NullLetters {
@@ -163,16 +168,30 @@ impl ColumnarOperator for NullLetters {
         if nulls.is_empty() {
             return out.push(batch);
         }
-        let mut kept = Vec::new();
+        let (mut kept, mut kinds) = (Vec::new(), Vec::new());
         for row in 0..batch.len() {
+            let mut kind = batch.kinds().get(row);
+            let mut columns = nulls.iter().filter(|(_, nulls)| nulls.is_null(row)).peekable();
+            let is_bad = columns.peek().is_some();
+            let has_key = !self.key.is_empty() && !columns.any(|(at, _)| self.key.contains(at));
             // A delete may have only its key.
-            let counts = |at: &usize| batch.kinds().get(row) != RowKind::Delete || self.key.contains(at);
-            if !nulls.iter().any(|(at, nulls)| counts(at) && nulls.is_null(row)) {
-                kept.push(row as u32);
-            } else if let Err(error) = self.check.check(&batch.slice(row, 1)) {
-                self.blame.reject(&self.ctx, &batch, row, error)?;
+            if is_bad && !(has_key && kind == RowKind::Delete) {
+                let alone = batch.slice(row, 1).with_kinds(Kinds::Same(RowKind::Insert))?;
+                match self.check.check(&alone) {
+                    Err(error) if self.may_pass => {
+                        passing::report(&self.ctx, &self.blame, (&batch, row), &error, out)
+                    }
+                    Err(error) => self.blame.reject(&self.ctx, &batch, row, error)?,
+                    Ok(()) => {}
+                }
+                if !(has_key && self.is_upsert && kind == RowKind::UpdateAfter) {
+                    continue;
+                }
+                kind = RowKind::Delete;
             }
+            kept.push(row as u32);
+            kinds.push(kind);
         }
-        out.push(batch.take(kept)?)
+        out.push(batch.take(kept)?.with_kinds(Kinds::Each(kinds.into()))?)
     }
 }

@@ -69,7 +69,9 @@ impl Plan {
                     let retracts = self.nodes[inputs[0]].0.changelog == Changelog::Retract;
                     if retracts
                         && !self.settings.is_batch
-                        && filter.iter().chain(project).any(passing::may_fail_in_passing)
+                        && filter.iter().chain(project).any(|expr| {
+                            passing::may_fail_in_passing(expr) || self.sends_letters(at) && expr.can_fail()
+                        })
                     {
                         let (rows, failures) =
                             passing::calc(input(), &name, &uid, program, self.blame(at, inputs[0]));
@@ -130,7 +132,7 @@ impl Plan {
                         let runner = Runner::new(ctx, spec.clone(), signature.clone()).beginning(begins);
                         Ok(runner.expiring(ttl).timed_by(time_origin.clone()).inheriting(inherited.clone()))
                     });
-                    errors.extend(is_lenient.then(|| (passing::of_join(&rows), at)));
+                    errors.extend(is_lenient.then(|| (passing::errors_of(&rows), at)));
                     let mut rows = rows.uid(&uid).keep_order(keeps_order);
                     if let Some((_, _, shown)) = &edited {
                         rows = self.inserted_calc(at, "Results", None, shown, &rows)?;
@@ -179,6 +181,7 @@ impl Plan {
             }
         }
         senders.noting(env, sends, || self.add_groups(groups, ""))?;
+        errors.append(&mut senders.waiting);
         // Snapshots know the judge by the first calc, if there is one.
         errors.sort_by_key(|(_, at)| !matches!(self.nodes[*at].0.step, Step::Calc { .. }));
         let (errors, failing): (Vec<_>, Vec<usize>) = errors.into_iter().unzip();

@@ -16,9 +16,11 @@ use flott_expr::Program;
 use flott_schema::{ErrorCode, Result};
 use flott_syntax::Span;
 use flott_types::Type;
+use flott_types::connector::Changelog;
 
 use super::bad_rows::{Blame, Fallible, NullLetters};
 use super::node::Step;
+use super::passing::{self, Failure};
 use super::plan::Plan;
 use super::stateless::{Calc, NotNull};
 use crate::letter_scan;
@@ -28,13 +30,17 @@ const PER_MINUTE_MAX: usize = 10_000;
 
 /// The nodes of the job graph that send letters.
 #[derive(Default)]
-pub struct Senders(Vec<Range<usize>>);
+pub struct Senders {
+    nodes: Vec<Range<usize>>,
+    /// The errors of sinks whose letters wait for a retraction, with the sink's node.
+    pub waiting: Vec<(DataStream<Failure>, usize)>,
+}
 
 impl Senders {
     /// Notes the nodes that `build` adds, if they send.
     pub fn noting<T>(&mut self, env: &StreamEnv, sends: bool, build: impl FnOnce() -> T) -> T {
         let (first, built) = (env.next_node(), build());
-        self.0.extend(sends.then(|| first..env.next_node()));
+        self.nodes.extend(sends.then(|| first..env.next_node()));
         built
     }
 }
@@ -95,20 +101,28 @@ impl Plan {
         (at, sink): (usize, &Sink),
         check: &NotNull,
         rows: &ChangeStream,
+        senders: &mut Senders,
     ) -> ChangeStream {
         let names =
             sink.info.columns.iter().chain(&sink.info.metadata).map(|column| column.name.clone()).collect();
         let (blame, check, key) =
             (Arc::new(Blame { names, ..self.blame(at, at) }), check.clone(), sink.info.primary_key.clone());
+        let changelog = self.nodes[self.nodes[at].1[0]].0.changelog;
+        let is_upsert = changelog == Changelog::Upsert;
+        let may_pass = changelog == Changelog::Retract && key.is_empty() && !self.settings.is_batch;
         let make = move |ctx: &OperatorContext| {
-            Ok(NullLetters { ctx: ctx.clone(), check: check.clone(), key: key.clone(), blame: blame.clone() })
+            let (ctx, check, key, blame) = (ctx.clone(), check.clone(), key.clone(), blame.clone());
+            Ok(NullLetters { ctx, check, key, blame, is_upsert, may_pass })
         };
-        rows.transform("NotNull", make).uid(&format!("{}/nulls", self.uids[at])).inserted()
+        let build = || rows.transform("NotNull", make).uid(&format!("{}/nulls", self.uids[at])).inserted();
+        let rows = senders.noting(rows.env(), true, build);
+        senders.waiting.extend(may_pass.then(|| (passing::errors_of(&rows), at)));
+        rows
     }
 
     /// The rows of the scan of dead letters.
-    pub(super) fn letters(&self, env: &StreamEnv, Senders(senders): &Senders, uid: &str) -> ChangeStream {
-        let letters = DataStream::<Letter>::of_dead_letters(env, senders.iter().cloned().flatten());
+    pub(super) fn letters(&self, env: &StreamEnv, senders: &Senders, uid: &str) -> ChangeStream {
+        let letters = DataStream::<Letter>::of_dead_letters(env, senders.nodes.iter().cloned().flatten());
         let letters = letters.unwrap_or_else(|| {
             env.from_collection(Vec::new()).name("NoDeadLetters").uid(&format!("{uid}/none"))
         });

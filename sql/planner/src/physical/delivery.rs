@@ -158,7 +158,7 @@ impl Plan {
         let check = NotNull(sink.not_null.iter().map(name).collect(), sink.info.name.clone());
         let (route, role, env) = (self.route(at, sink), self.role(at, sink), rows.env());
         let rows = &match self.sends_letters(at) && !check.0.is_empty() {
-            true => senders.noting(env, true, || self.without_nulls((at, sink), &check, rows)),
+            true => self.without_nulls((at, sink), &check, rows, senders),
             false => rows.clone(),
         };
         let held = || HeldTable::of(self.held_uid(at, sink), &sink.info, &*sink.write);

@@ -98,7 +98,13 @@ impl Lowering<'_> {
         let is_plain = method == Method::Regular && outer == [false; 2] && rel.updates && !rel.is_batch;
         let failing =
             rest.iter().position(may_fail_in_passing).filter(|_| is_plain && self.settings.guards_changes());
-        let (rest, later) = rest.split_at(failing.unwrap_or(rest.len()));
+        // It can also send a pair to the dead-letter table.
+        let is_inner = matches!(method, Method::Regular | Method::Interval(_)) && outer == [false; 2];
+        let sending = rest
+            .iter()
+            .position(Expr::can_fail)
+            .filter(|_| is_inner && self.settings.dead_letter_table.is_some());
+        let (rest, later) = rest.split_at(sending.or(failing).unwrap_or(rest.len()));
         let input = |side: usize| -> Result<Node> {
             // Without chaining a prefilter adds an edge, and unaligned checkpoints identify edges by number.
             let may_drop = !outer[side] && !self.settings.without_rules && !self.settings.without_chaining;

@@ -83,8 +83,7 @@ pub fn calc(
     blame: Blame,
 ) -> (ChangeStream, DataStream<Failure>) {
     let blame = Arc::new(blame);
-    let make =
-        move |ctx: &OperatorContext| Ok(Lenient(Calc(ctx.clone(), program.clone()), tag(), blame.clone()));
+    let make = move |ctx: &OperatorContext| Ok(Lenient(Calc(ctx.clone(), program.clone()), blame.clone()));
     let rows = rows.transform(name, make).uid(uid);
     (rows.clone(), rows.side_output(&tag()))
 }
@@ -123,8 +122,8 @@ pub fn join(
     Ok(Some(Arc::new(StreamingJoin { shape, ..spec.clone() })))
 }
 
-/// The errors of such a join.
-pub fn of_join(rows: &ChangeStream) -> DataStream<Failure> {
+/// The errors of such a join, or of another operator that reports them.
+pub fn errors_of(rows: &ChangeStream) -> DataStream<Failure> {
     rows.side_output(&tag())
 }
 
@@ -167,7 +166,23 @@ impl Condition for LenientCondition {
     }
 }
 
-struct Lenient(Calc, OutputTag<Failure>, Arc<Blame>);
+/// Counts the error of a row, or counts it off for a retraction.
+pub fn report(
+    ctx: &OperatorContext,
+    blame: &Blame,
+    (batch, row): (&ChangeBatch, usize),
+    error: &Error,
+    out: &mut ColumnarOutput<'_>,
+) {
+    let comes = matches!(batch.kinds().get(row), RowKind::Insert | RowKind::UpdateAfter);
+    let mut failure = Failure::new(&ctx.name, error, comes);
+    if blame.sends_letters {
+        failure.message += &format!("{SEPARATOR}{}{SEPARATOR}{}", blame.line, blame.data(batch, row));
+    }
+    out.side(&tag(), failure);
+}
+
+struct Lenient(Calc, Arc<Blame>);
 
 impl ColumnarOperator for Lenient {
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
@@ -182,13 +197,7 @@ impl ColumnarOperator for Lenient {
             |part| match part {
                 Ok(rows) => out.push(rows),
                 Err((row, error)) => {
-                    let comes = matches!(batch.kinds().get(row), RowKind::Insert | RowKind::UpdateAfter);
-                    let mut failure = Failure::new(&ctx.name, &error, comes);
-                    if self.2.sends_letters {
-                        failure.message +=
-                            &format!("{SEPARATOR}{}{SEPARATOR}{}", self.2.line, self.2.data(&batch, row));
-                    }
-                    out.side(&self.1, failure);
+                    report(ctx, &self.1, (&batch, row), &error, out);
                     Ok(())
                 }
             },
