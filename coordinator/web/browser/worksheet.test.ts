@@ -33,8 +33,12 @@ const click = (name: string) => page.getByRole('button', { name, exact: true }).
 const texts = (selector: string) => expect.poll(() => page.locator(selector).allInnerTexts(), PATIENT);
 const running = () => expect.poll(async () => (await cluster.ask<Record<string, number>>('overview'))['jobs-running'], PATIENT);
 const editor = () => page.getByRole('textbox', { name: 'SQL' });
+const type = async (text: string) => {
+  await editor().press('Control+A');
+  await page.keyboard.insertText(text);
+};
 const run = async (sql: string) => {
-  await editor().fill(sql);
+  await type(sql);
   await page.keyboard.press('Control+Enter');
 };
 
@@ -60,7 +64,7 @@ test('a live result updates in place, as a table and a chart, and leads to its j
 });
 
 test('the editor completes names, and marks an error where it is', async () => {
-  await editor().fill('SELECT amo');
+  await type('SELECT amo');
   await page.getByRole('option', { name: 'amount' }).waitFor();
   await page.keyboard.press('Tab');
   expect(await editor().innerText()).toBe('SELECT amount');
@@ -80,7 +84,7 @@ test('markup stays text, and the download has no formula', async () => {
 });
 
 test('only the statement at the cursor runs, and the history brings it back', async () => {
-  await editor().fill("SELECT 'first' AS a;\nSELECT 'second' AS b;");
+  await type("SELECT 'first' AS a;\nSELECT 'second' AS b;");
   await editor().press('Control+Home');
   await page.keyboard.press('Control+Enter');
   await texts('tbody td').toEqual(['first']);

@@ -55,6 +55,15 @@ const wrong = StateField.define<DecorationSet>({
   provide: field => EditorView.decorations.from(field),
 });
 
+/** Chrome would give the new text the inline style of the replaced one, which the content security policy refuses. */
+const typingOverSelection = EditorView.domEventHandlers({
+  beforeinput({ inputType, data }, view) {
+    if (inputType !== 'insertText' || data === null || view.state.selection.main.empty) return false;
+    view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
+    return true;
+  },
+});
+
 export function open(host: HTMLElement, doc: string, { onText, onRun, complete }: Handlers): Editor {
   const source: CompletionSource = async ({ state, pos }) => {
     const before = state.sliceDoc(0, pos);
@@ -72,7 +81,7 @@ export function open(host: HTMLElement, doc: string, { onText, onRun, complete }
     extensions: [
       keymap.of([{ key: 'Mod-Enter', run: run(false), shift: run(true) }, { key: 'Tab', run: acceptCompletion }, ...defaultKeymap, ...historyKeymap]),
       autocompletion({ override: [source], icons: false, interactionDelay: 0 }),
-      [history(), lineNumbers(), bracketMatching(), EditorView.lineWrapping],
+      [history(), lineNumbers(), bracketMatching(), EditorView.lineWrapping, typingOverSelection],
       [new LanguageSupport(flink.language), syntaxHighlighting(colours), theme, wrong],
       EditorView.contentAttributes.of({ 'aria-label': 'SQL', tabindex: '0' }),
       EditorView.updateListener.of(update => update.docChanged && onText(update.state.doc.toString())),
