@@ -197,7 +197,11 @@ fn bad_data_and_bad_code_leave_exact_totals() {
     shop.shell("flott upgrade -D table.exec.accept-changed-query=true 3f9a job.sql");
     shop.send("north", "1");
     shop.until("SELECT total FROM totals WHERE shop = 'north'", vec!["115".into()]);
+    let rollback = |shop: &Shop| run(&mut shop.cluster.flott(&["rollback", &shop.job()])).stderr;
+    let edited = shop.job();
+    assert!(rollback(&shop).contains("has edited state") && shop.job() == edited);
     shop.play("A bad deployment", &["totals"]);
+    assert!(rollback(&shop).contains("was started by a rollback"));
     shop.is_right();
     shop.cluster.stop();
 }

@@ -35,7 +35,8 @@ pub const UPGRADE_KEY: &str = "pipeline.global-job-parameters.flott-upgrade";
 #[doc(hidden)]
 pub const APPLIED_KEY: &str = "pipeline.global-job-parameters.applied-with-secrets";
 
-/// Set for a program that a rollback starts. What its user once accepted was about another snapshot.
+/// `true` for a program that a rollback starts: what its user once accepted was about another snapshot. `edited` for a
+/// job whose state the former program would refuse.
 #[doc(hidden)]
 pub const ROLLBACK_KEY: &str = "pipeline.global-job-parameters.flott-rollback";
 

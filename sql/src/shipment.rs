@@ -9,6 +9,7 @@ use flott::internal::PreparedJob;
 use flott::internal::coordinator::sql_description::{DESCRIPTION_KEY, SQL_KEY};
 use flott_planner::Plan;
 use flott_schema::config::Configuration;
+use flott_schema::job::ROLLBACK_KEY;
 use flott_schema::{Error, Result};
 use flott_syntax::{Action, NewObject};
 use serde::{Deserialize, Serialize};
@@ -121,6 +122,9 @@ pub fn pack(
         plan: plan.pack()?,
     };
     settings.engine.set(SQL_KEY, &serde_json::to_string(&shipment)?)?;
+    if plan.has_edited_state() {
+        settings.engine.set(ROLLBACK_KEY, "edited")?;
+    }
     let bytes = serde_json::to_string(&settings.engine.flattened())?.len();
     if bytes > MAX_BYTES {
         return Err(Error::user(format!(
@@ -155,7 +159,7 @@ fn open(text: &str) -> Result<(Plan, String, Resolved)> {
 /// Builds the job of this executor.
 pub fn unpack(configuration: &Configuration) -> Result<PreparedJob> {
     let (mut plan, name, settings) = open(configuration.text(SQL_KEY).ok_or_else(damaged)?)?;
-    if configuration.text(flott_schema::job::ROLLBACK_KEY).is_some() {
+    if configuration.text(ROLLBACK_KEY).is_some_and(|value| value == "true") {
         plan.withdraw_consent();
     }
     job(&plan, &name, &settings, RemoteSink)

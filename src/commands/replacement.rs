@@ -74,6 +74,9 @@ impl Replacement<'_> {
             _ if is_done => println!(
                 "job {job} replaces job {old}: it has started from {from}, has completed a checkpoint, and is {state}"
             ),
+            _ if is_rolled_back && *word == "rollback" => {
+                println!("today's program goes on as job {job}, and is {state}")
+            }
             _ if is_rolled_back => println!("rolled back: the old program is job {job} now, and is {state}"),
             _ => println!("job {job} is {state}"),
         }

@@ -130,6 +130,16 @@ impl Arguments {
         for step in &steps {
             if let Step::Start(script, _) | Step::Upgrade(script, _) = step {
                 self.check(&client, &folder, script)?;
+            } else if let (Step::Orphan(job, true), None) = (step, &self.savepoint_path) {
+                let settings =
+                    client.upgrade_basis(&job.id, false).map_err(ClientError::into_error)?.settings;
+                if settings.iter().all(|one| one.key != options::SAVEPOINT_DIR.key()) {
+                    let message = format!(
+                        "the job '{}' has no folder for savepoints, so nothing was changed",
+                        job.name
+                    );
+                    return Err(Error::user(message).with_remedy("add --savepoint-path DIR"));
+                }
             }
         }
         let mut failed = Vec::new();

@@ -16,16 +16,18 @@ pub type Inferred = (Vec<Column>, BTreeMap<String, String>);
 
 /// The folder of a job's checkpoints, or else the snapshot that it would restart from.
 fn folder_of(client: &Client, job: &str) -> Result<String> {
-    let job = client.find_job(job)?.jid;
+    let found = client.find_job(job)?;
+    let (job, is_running) = (found.jid, found.state == "RUNNING");
     let snapshot = client.upgrade_basis(&job, false).map_err(ClientError::into_error)?.snapshot;
-    let snapshot = snapshot.ok_or_else(|| {
-        Error::user(format!("job {job} has no checkpoint"))
-            .with_remedy(format!("take one: flott checkpoint {job}"))
-    })?;
-    Ok(match snapshot.rsplit_once('/') {
-        Some((folder, name)) if name.starts_with("chk-") && folder.contains(&job) => folder.into(),
-        _ => snapshot,
-    })
+    let own = snapshot.as_deref().and_then(|snapshot| snapshot.rsplit_once('/'));
+    match own.filter(|(folder, name)| name.starts_with("chk-") && folder.contains(&job)) {
+        Some((folder, _)) => Ok(folder.into()),
+        // A running job may delete the snapshot that it has started from at its first checkpoint.
+        None => snapshot.filter(|_| !is_running).ok_or_else(|| {
+            Error::user(format!("job {job} has no checkpoint"))
+                .with_remedy(format!("take one: flott checkpoint {job}"))
+        }),
+    }
 }
 
 /// Folders of Parquet files may have a `_metadata` too. One that is named like a snapshot counts even if it is damaged.

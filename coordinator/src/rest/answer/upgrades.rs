@@ -142,13 +142,19 @@ pub(super) async fn status(api: &Api, job: JobId) -> Result<HttpResponse, ApiErr
 /// `POST /jobs/:jobid/rollback`: an upgrade to the program that the job has replaced.
 pub(super) async fn roll_back(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpResponse, ApiError> {
     let order: UpgradeOrder = json_body(api, &mut asked.payload).await?;
-    let former = of_job(api, job, |_, job| job.predecessor().map(|past| JobSpec::clone(&past.spec))).await?;
-    let mut former = former.ok_or_else(|| {
-        ApiError::new(
-            StatusCode::CONFLICT,
-            format!("Job {job} has replaced no other, so there is none to go back to."),
-        )
-    })?;
+    let former = of_job(api, job, move |_, job| match (job.predecessor(), job.setting(ROLLBACK_KEY)) {
+        (None, _) => Err("has replaced no other, so there is none to go back to"),
+        (_, Some("true")) => {
+            Err("was started by a rollback, which another one would undo; use `flott upgrade` instead")
+        }
+        (_, Some(_)) if !order.from_savepoint => {
+            Err("has edited state, which the former script would refuse; use `flott upgrade` \
+            with that script, or add --from-savepoint, which repeats the output since the upgrade")
+        }
+        (Some(past), _) => Ok(JobSpec::clone(&past.spec)),
+    });
+    let mut former =
+        former.await?.map_err(|why| ApiError::new(StatusCode::CONFLICT, format!("Job {job} {why}.")))?;
     former.restore = None;
     if let Some(program) = &mut former.program {
         program

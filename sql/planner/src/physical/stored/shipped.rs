@@ -125,6 +125,13 @@ impl StoredPlan {
 }
 
 impl Plan {
+    /// Whether an operator takes over state that another statement has written.
+    pub fn has_edited_state(&self) -> bool {
+        self.signatures().into_iter().enumerate().any(|(at, own)| {
+            matches!(self.inherited.get(&at), Some(Inherited::State { layout, lineage }) if (layout, lineage) != (&own.0, &own.1))
+        })
+    }
+
     /// Makes its operators refuse any state that another statement has written.
     pub fn withdraw_consent(&mut self) {
         self.settings.accepts_changed_query = false;
