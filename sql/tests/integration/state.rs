@@ -139,56 +139,49 @@ fn the_state_is_that_of_the_rows_so_far(backend: &str) {
             WITH ('connector' = 'filesystem', 'path' = '{place}/in', 'format' = 'csv'{more});"
         )
     };
-    let inserts = CASES.map(|[name, _, query, ..]| {
-        format!("CREATE TABLE `{name}` WITH ('connector' = 'blackhole') AS {query};")
-    });
-    let script = format!(
-        "SET 'state.backend.type' = '{backend}'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '256 kb';
-        SET 'execution.checkpointing.interval' = '500 ms'; SET 'execution.checkpointing.dir' = '{place}/checkpoints';
-        SET 'table.exec.source.idle-timeout' = '200 ms'; SET 'table.exec.state.ttl' = '1 d'; {} EXECUTE STATEMENT SET BEGIN {} END",
-        table(", 'source.monitor-interval' = '1 h'"),
-        inserts.concat()
-    );
-    let mut shell = Command::new(env!("CARGO_BIN_EXE_flott-sql"));
-    shell.env_remove(flott::client::COORDINATOR_VARIABLE).env("TMPDIR", folder.path()).stdout(Stdio::null());
-    let mut job = Running(shell.args(["-p", "2", "-e", &script]).spawn().unwrap());
-
-    let state = |[name, operator, _, query, _]: [&str; 5]| {
-        let folders =
-            std::fs::read_dir(folder.path().join("checkpoints")).map_err(|error| error.to_string())?;
-        let path = folders.flatten().next().ok_or("no job yet")?.path();
-        let (kind, side) = operator.split_once(' ').unwrap_or((operator, ""));
-        let options = format!("'operator.uid' = '{name}/{kind}-1', 'state.name' = '{side}'");
-        let table = BATCH.table(
-            "",
-            &format!("WITH s AS (SELECT * FROM '{}' /*+ OPTIONS({options}) */) {query}", path.display()),
-        );
-        table.map(|lines| lines[1..].to_vec())
-    };
-    let check = |case: &[&str; 5]| {
+    check_all("states", &CASES, |&[name, operator, query, of_state, of_input]| {
         let wanted =
-            BATCH.table(&table(""), &format!("WITH q AS ({}) {}", case[2], case[4].replace("OPEN", OPEN)))?;
-        assert!(wanted.len() > 1, "{}", case[0]);
-        state(*case)
-            .and_then(|found| same_rows(&wanted[1..], &found))
-            .map_err(|error| format!("{}: {error}", case[0]))
-    };
-    // The windows close a moment after the last row.
-    let started = Instant::now();
-    while let Err(error) = check(&CASES[13]).and_then(|()| check(&CASES[2])) {
-        assert!(
-            job.0.try_wait().unwrap().is_none() && started.elapsed() < Duration::from_secs(120),
-            "{error}"
-        );
-        std::thread::sleep(Duration::from_millis(300));
-    }
-    check_all("states", &CASES, check);
-    let error = state(["sums", "Join", "", "SELECT * FROM s", ""]).unwrap_err();
-    assert!(
-        error.contains("'operator.uid' = 'sums/GroupAggregate-1': GroupAggregate[")
-            && error.contains("(k, total, "),
-        "{error}"
-    );
+            BATCH.table(&table(""), &format!("WITH q AS ({query}) {}", of_input.replace("OPEN", OPEN)))?;
+        assert!(wanted.len() > 1, "{name}");
+        let script = format!(
+            "SET 'state.backend.type' = '{backend}'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '256 kb';
+            SET 'execution.checkpointing.interval' = '500 ms'; SET 'execution.checkpointing.dir' = '{place}/{name}';
+            SET 'table.exec.source.idle-timeout' = '200 ms'; SET 'table.exec.state.ttl' = '1 d';
+            {} CREATE TABLE `{name}` WITH ('connector' = 'blackhole') AS {query}",
+ table(", 'source.monitor-interval' = '1 h'"),
+);
+        let mut shell = Command::new(env!("CARGO_BIN_EXE_flott-sql"));
+        shell
+            .env_remove(flott::client::COORDINATOR_VARIABLE)
+            .env("TMPDIR", folder.path())
+            .stdout(Stdio::null());
+        let mut job = Running(shell.args(["-p", "2", "-e", &script]).spawn().unwrap());
+
+        let state = |operator: &str| {
+            let folders = std::fs::read_dir(folder.path().join(name)).map_err(|error| error.to_string())?;
+            let path = folders.flatten().next().ok_or("no job yet")?.path();
+            let (kind, side) = operator.split_once(' ').unwrap_or((operator, ""));
+            let options = format!("'operator.uid' = '{name}/{kind}-1', 'state.name' = '{side}'");
+            BATCH.table(
+                "",
+                &format!(
+                    "WITH s AS (SELECT * FROM '{}' /*+ OPTIONS({options}) */) {of_state}",
+                    path.display()
+                ),
+            )
+        };
+        // No sign tells that the job has read all rows and closed its windows.
+        let started = Instant::now();
+        while let Err(error) = state(operator).and_then(|found| same_rows(&wanted[1..], &found[1..])) {
+            if job.0.try_wait().unwrap().is_some() || started.elapsed() > Duration::from_secs(120) {
+                return Err(format!("{name}: {error}"));
+            }
+            std::thread::sleep(Duration::from_millis(700));
+        }
+        let error = state("Other").unwrap_err();
+        assert!(error.contains(&format!("'operator.uid' = '{name}/")), "{error}");
+        Ok(())
+    });
 }
 
 #[test]
