@@ -73,7 +73,7 @@ launch_in() {
   launch "$dir" "$SERVER" --no-defaults "${AS_USER[@]}" --datadir="$dir/data" --tmpdir="$dir" --port="$PORT" --bind-address=127.0.0.1 \
     --socket=mysql.sock --skip-name-resolve --max-connections=300 --character-set-server=utf8mb4 --default-time-zone=+00:00 --server-id=1 --log-bin=binlog \
     --binlog-format=ROW --binlog-row-image=FULL --binlog-row-metadata=FULL --sync-binlog=0 --innodb-flush-log-at-trx-commit=2 \
-    --innodb-doublewrite=OFF "${OWN[@]}" "${tls[@]}" "${options[@]}"
+    "${OWN[@]}" "${tls[@]}" "${options[@]}"
 }
 
 answers() { "$CLIENT" --no-defaults --host=127.0.0.1 --port="$PORT" --user=root --connect-timeout=5 --execute='DO 1'; }
