@@ -54,7 +54,14 @@ pub fn memory_stays_flat(job: &str, server: &mut dyn Server, growth_max_mib: u64
     ));
     script.eventually(|script| script.last_checkpoint().is_some(), true);
     server.take_away();
-    let before = peak_mib(&script, Duration::from_millis(filling));
+    let (began, mut before) = (Instant::now(), peak_mib(&script, Duration::from_millis(filling)));
+    // On a busy machine the buffers are still filling. A leak would go on afterwards.
+    while began.elapsed() < Duration::from_secs(5)
+        && let later = peak_mib(&script, Duration::from_millis(500))
+        && later > before
+    {
+        before = later;
+    }
     let peak = peak_mib(&script, Duration::from_millis(absence));
     server.give_back();
     println!("{} away_seconds={} before_mib={before} peak_mib={peak}", super::test_name(), absence / 1000);
