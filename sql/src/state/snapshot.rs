@@ -26,12 +26,18 @@ pub fn newest(path: &str) -> Result<Option<Storage>> {
         return Ok(Some(folder));
     }
     let number = |name: &str| name.strip_prefix("chk-")?.parse::<u64>().ok();
-    let mut numbers = Vec::from_iter(folder.list()?.iter().filter_map(|entry| number(&entry.name)));
-    numbers.sort_unstable();
-    for number in numbers.into_iter().rev() {
-        let checkpoint = Storage::open(&format!("{}/chk-{number}", path.trim_end_matches('/')))?;
-        if checkpoint.exists(MANIFEST_FILE)? {
-            return Ok(Some(checkpoint));
+    // A checkpoint may complete, and replace the one before, between two looks.
+    for _ in 0..ATTEMPTS {
+        let mut numbers = Vec::from_iter(folder.list()?.iter().filter_map(|entry| number(&entry.name)));
+        if numbers.is_empty() {
+            break;
+        }
+        numbers.sort_unstable();
+        for number in numbers.into_iter().rev() {
+            let checkpoint = Storage::open(&format!("{}/chk-{number}", path.trim_end_matches('/')))?;
+            if checkpoint.exists(MANIFEST_FILE)? {
+                return Ok(Some(checkpoint));
+            }
         }
     }
     Ok(None)
