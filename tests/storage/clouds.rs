@@ -33,6 +33,9 @@ fn snapshot_files_are_written_read_and_deleted(server: &Emulator) {
     let entry = |name: &str, is_folder| Entry { name: name.into(), size: 0, is_folder };
     assert_eq!(storage.list().unwrap(), [entry("empty", false), entry("keyed", true)]);
 
+    let copy = storage.copy_on_server("copy", &storage, &file).unwrap().unwrap();
+    assert_eq!(storage.read(&copy).unwrap(), b"123456789");
+
     // Two parts, of which the last is short.
     let bytes: Vec<u8> = (0..9 << 20).map(|at: u32| (at.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
     storage.put_atomic("large", &bytes).unwrap();

@@ -55,6 +55,28 @@ fn what_is_put_is_read_back() {
 }
 
 #[test]
+fn the_server_copies_whole_objects_of_its_bucket() {
+    let Some(_turn) = configured() else { return };
+    let (from, to) = (folder("copied/old/chk-1"), folder("copied/new/shared"));
+    let file = folder("copied/old/shared").put_atomic("a.sst", b"123456789").unwrap();
+    let file = SnapshotFile { path: "../shared/a.sst".into(), ..file };
+    let copy = to.copy_on_server("b.sst", &from, &file).unwrap().unwrap();
+    assert_eq!(to.read(&copy).unwrap(), b"123456789");
+
+    let packed = SnapshotFile {
+        name: SnapshotFile::packed_name("a.sst", 0),
+        path: "../shared/a.pack".into(),
+        ..file.clone()
+    };
+    assert_eq!(to.copy_on_server("c.sst", &from, &packed).unwrap(), None);
+    assert_eq!(to.copy_on_server("c.sst", &Storage::open("s3://other/chk-1").unwrap(), &file).unwrap(), None);
+    to.copy_on_server("c.sst", &from, &SnapshotFile { size: 10, ..file.clone() }).unwrap_err();
+    folder("copied/old").delete_tree().unwrap();
+    to.copy_on_server("c.sst", &from, &file).unwrap_err();
+    to.verify(&copy).unwrap();
+}
+
+#[test]
 fn large_files_go_in_parts_and_are_checked_on_their_way_back() {
     let Some(Turn { server, _turn }) = configured() else { return };
     let local = tempfile::tempdir().unwrap();

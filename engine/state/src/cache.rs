@@ -2,7 +2,8 @@
 //!
 //! The cache holds the files of the executor's last checkpoint, and prefetched ones. Most entries are links to working
 //! files, which take no space. The rest count against a budget that the worker's jobs share. The directory outlives
-//! an executor that is killed. No failure here fails a caller, and whoever uses a copy verifies it.
+//! an executor that is killed. A job that starts from another's snapshot links that job's copies. No failure here
+//! fails a caller, and whoever uses a copy verifies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,7 +19,7 @@ use flott_schema::{Error, Result};
 use flott_storage::Storage;
 
 use crate::files::discard;
-use crate::options::StateOptions;
+use crate::options::{FOLDER_PREFIX, StateOptions};
 use crate::sync::wait_until;
 
 /// The cache's directory in a job's.
@@ -47,6 +48,8 @@ struct State {
     /// Prefetched entries, which stay whatever checkpoints name.
     wanted: BTreeSet<String>,
     fetching: BTreeSet<String>,
+    /// Entries that were linked from another job's cache. That happens once, since the copy may be damaged.
+    inherited: BTreeSet<String>,
     /// The bytes of the downloads in progress.
     fetching_bytes: u64,
     /// The bytes that may be added, and when that was measured.
@@ -60,6 +63,10 @@ pub(crate) struct Copy {
     pub(crate) path: PathBuf,
     /// Whether it was verified just now.
     pub(crate) is_fresh: bool,
+}
+
+fn entries(folder: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
+    fs::read_dir(folder).into_iter().flatten().flatten()
 }
 
 fn parent(folder: &str) -> &str {
@@ -80,8 +87,8 @@ impl Cache {
     /// Opens the cache, with the entries that an earlier executor has left.
     pub(crate) fn open(options: &StateOptions) -> Self {
         let folder = options.directory.join(CACHE);
-        let names = fs::read_dir(&folder).into_iter().flatten().flatten();
-        let entries = names.map(|entry| (entry.file_name().to_string_lossy().into_owned(), 0)).collect();
+        let entries =
+            entries(&folder).map(|entry| (entry.file_name().to_string_lossy().into_owned(), 0)).collect();
         Cache {
             folder,
             budget_bytes: options.cache_bytes,
@@ -205,7 +212,15 @@ impl Cache {
         }
         state.fetching.insert(key.clone());
         state.entries.entry(key.clone()).or_default();
+        let may_inherit = !state.inherited.contains(&key);
         drop(state);
+        if may_inherit && self.inherit(&key) {
+            let mut state = lock(&self.state);
+            state.fetching.remove(&key);
+            state.inherited.insert(key);
+            self.fetched.notify_all();
+            return Ok(Some(Copy { path, is_fresh: false }));
+        }
         let bytes = file.size.saturating_add(file.offset().unwrap_or(0));
         let downloaded = self.reserve(bytes).then(|| {
             lock(&self.state).fetching_bytes += bytes;
@@ -216,6 +231,24 @@ impl Cache {
         lock(&self.state).fetching.remove(&key);
         self.fetched.notify_all();
         Ok(downloaded.transpose()?.map(|()| Copy { path, is_fresh: true }))
+    }
+
+    /// Links an entry from the cache of another job, such as the one that an upgrade has replaced.
+    fn inherit(&self, key: &str) -> bool {
+        // It mostly exists.
+        let _ = fs::create_dir(&self.folder);
+        let mut others = self.of_all_jobs().filter(|cache| *cache != self.folder);
+        others.any(|cache| fs::hard_link(cache.join(key), self.folder.join(key)).is_ok())
+    }
+
+    /// The caches of the worker's jobs, whose directories are siblings.
+    fn of_all_jobs(&self) -> impl Iterator<Item = PathBuf> {
+        let jobs = self.folder.parent().and_then(Path::parent).into_iter().flat_map(entries);
+        jobs.filter_map(|job| {
+            let cache = job.path().join(CACHE);
+            (cache == self.folder || job.file_name().to_string_lossy().starts_with(FOLDER_PREFIX))
+                .then_some(cache)
+        })
     }
 
     fn download(&self, folder: &str, file: &SnapshotFile, path: &Path, cancelled: &AtomicBool) -> Result<()> {
@@ -242,20 +275,19 @@ impl Cache {
         state.room.as_mut().filter(|(room, _)| *room >= bytes).map(|(room, _)| *room -= bytes).is_some()
     }
 
-    /// The budget less the copies of all jobs, whose directories are siblings.
+    /// The budget less the copies of all jobs.
     fn measure_room(&self) -> u64 {
         let Some(all) = self.folder.parent().and_then(Path::parent) else { return 0 };
-        let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
-        let jobs = entries(all).map(|job| job.path().join(CACHE));
-        let is_job = |cache: &PathBuf| {
-            let job = cache.parent().and_then(Path::file_name).unwrap_or_default();
-            *cache == self.folder || job.to_string_lossy().starts_with(crate::options::FOLDER_PREFIX)
-        };
         let files =
-            jobs.filter(is_job).flat_map(|cache| entries(&cache)).filter_map(|file| file.metadata().ok());
+            self.of_all_jobs().flat_map(|cache| entries(&cache)).filter_map(|file| file.metadata().ok());
         let used: u64 = files.filter(flott_host::is_only_link).map(|file| file.len()).sum();
         let free = flott_host::disk_space(all).map(|(free, total)| free.saturating_sub(total / FREE_SHARE));
         self.budget_bytes.saturating_sub(used).min(free.unwrap_or(u64::MAX))
+    }
+
+    /// Whether it has an entry.
+    pub(crate) fn is_used(&self) -> bool {
+        entries(&self.folder).next().is_some()
     }
 
     /// Deletes all entries.

@@ -56,6 +56,8 @@ pub struct StateOptions {
     pub recover_from_local: bool,
     /// The disk budget that the caches of all jobs beside `directory` share; 0 turns the cache off.
     pub cache_bytes: u64,
+    /// Whether the cache outlasts the service, for the successor of an upgrade. Another process must then delete it.
+    pub leaves_cache: bool,
     /// A checkpoint's files up to this size go into packs; with 0, none do.
     pub packed_file_bytes: u64,
     /// How long a task's part of a checkpoint waits for other tasks to fill its pack.
@@ -79,6 +81,7 @@ impl StateOptions {
             local_backup: false,
             recover_from_local: false,
             cache_bytes: CACHE_BYTES,
+            leaves_cache: false,
             packed_file_bytes: 256 << 10,
             pack_linger: Duration::from_millis(500),
             checkpoint_interval: None,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flott_schema::Result;
 use flott_schema::ids::OperatorId;
 use flott_schema::key_group::KeyGroupRange;
-use flott_schema::snapshot::{Barrier, SnapshotFile};
+use flott_schema::snapshot::{AfterBarrier, Barrier, SnapshotFile};
 
 use crate::files;
 pub(crate) use crate::files::discard;
@@ -65,7 +65,12 @@ impl OperatorFiles {
     }
 }
 
-/// Stores a local file in a snapshot's directory. A checkpoint's file also enters the cache.
+/// Whether a snapshot's files enter the cache. After a savepoint that stops the job, its successor needs them.
+pub(crate) fn is_cached(barrier: &Barrier) -> bool {
+    !barrier.kind.is_savepoint() || barrier.after != AfterBarrier::GoOn
+}
+
+/// Stores a local file in a snapshot's directory, and perhaps in the cache.
 pub(crate) fn put_own(
     place: &OperatorFiles,
     barrier: &Barrier,
@@ -74,7 +79,7 @@ pub(crate) fn put_own(
     local: &std::path::Path,
 ) -> Result<SnapshotFile> {
     let file = files::put_file(&target.folder, &format!("{}.{name}", place.stem), local)?;
-    if !barrier.kind.is_savepoint() {
+    if is_cached(barrier) {
         place.service.cache.add(barrier.checkpoint, &target.folder, &file, local);
     }
     Ok(SnapshotFile { name: name.into(), ..file })

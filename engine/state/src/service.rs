@@ -131,6 +131,16 @@ impl StateService {
         self.prefetcher.stop();
     }
 
+    /// Whether the cache has files that outlast the service.
+    pub fn leaves_cache(&self) -> bool {
+        self.options.leaves_cache && self.cache.is_used()
+    }
+
+    /// The directory of the tasks' working files, which is deleted with the service.
+    pub fn work_folder(&self) -> PathBuf {
+        self.options.directory.join(WORK)
+    }
+
     /// Called by each task when a checkpoint completes.
     pub(crate) fn completed(self: &Arc<Self>, checkpoint: u64, folder: &str) {
         if self.cache.serves(folder) && self.swept.fetch_max(checkpoint, Ordering::Relaxed) < checkpoint {
@@ -160,7 +170,7 @@ impl StateService {
     /// Creates an empty working directory; `name` is only for readability.
     pub(crate) fn work_directory(&self, name: &str) -> Result<Arc<WorkDirectory>> {
         let number = self.folders.fetch_add(1, Ordering::Relaxed);
-        let path = self.options.directory.join(WORK).join(format!("{name}-{number}"));
+        let path = self.work_folder().join(format!("{name}-{number}"));
         fs::create_dir(&path).map_err(|error| Error::io(path.display(), error))?;
         Ok(Arc::new(WorkDirectory(path)))
     }
@@ -205,16 +215,17 @@ impl StateService {
 impl Drop for StateService {
     fn drop(&mut self) {
         self.prefetcher.stop();
-        self.cache.clear();
-        let directory = &self.options.directory;
-        let work = directory.join(WORK);
+        if !self.leaves_cache() {
+            self.cache.clear();
+        }
+        let work = self.work_folder();
         if let Err(error) = fs::remove_dir_all(&work)
             && error.kind() != std::io::ErrorKind::NotFound
         {
             tracing::warn!("{}: cannot be deleted: {error}", work.display());
         }
         // Leave foreign files in place.
-        let _ = fs::remove_dir(directory);
+        let _ = fs::remove_dir(&self.options.directory);
     }
 }
 

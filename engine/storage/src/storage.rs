@@ -115,6 +115,26 @@ impl Storage {
         Ok(snapshot_file(name, sum))
     }
 
+    /// Has the server copy a file of the snapshot in `from`. `None` unless both are in one bucket, and the file is a whole object.
+    /// Only the copy's length is checked: it is trusted like a file that a checkpoint reuses.
+    pub fn copy_on_server(
+        &self,
+        name: &str,
+        from: &Storage,
+        file: &SnapshotFile,
+    ) -> Result<Option<SnapshotFile>> {
+        let place = self.below(name)?;
+        let (Location::Bucket(source), Location::Bucket(copy)) = (from.place(&file.path)?, &place) else {
+            return Ok(None);
+        };
+        if !source.is_beside(copy) || file.offset().is_some() {
+            return Ok(None);
+        }
+        source.copy_to(copy)?;
+        let sum = Sum { size: copy.status()?.length, crc32c: file.crc32c };
+        self.check(&place, file, sum).map(|()| Some(snapshot_file(name, sum)))
+    }
+
     /// Reads a whole file without verifying it; for files with their own checksum.
     pub fn get(&self, name: &str) -> Result<Vec<u8>> {
         match self.place(name)? {

@@ -21,6 +21,8 @@ pub struct WorkerOptions {
     pub state_folder: Option<PathBuf>,
     /// The disk budget for copies of snapshot files, which the worker's jobs share.
     pub snapshot_cache_bytes: u64,
+    /// Whether another process deletes those copies after their job, so that the job's successor can use them.
+    pub leaves_snapshot_cache: bool,
     /// Encodes and decodes every batch between tasks, as between processes: for tests of the codecs.
     pub encode_local: bool,
 }
@@ -36,6 +38,7 @@ impl WorkerOptions {
             scratch: std::env::temp_dir(),
             state_folder: None,
             snapshot_cache_bytes: flott_state::CACHE_BYTES,
+            leaves_snapshot_cache: false,
             encode_local: false,
         }
     }

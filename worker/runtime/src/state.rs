@@ -63,6 +63,7 @@ impl JobState {
         leftovers::sweep(folder, FOLDER_PREFIX);
         let mut options = StateOptions::of_job(&spec.settings, &directory);
         options.cache_bytes = worker.snapshot_cache_bytes;
+        options.leaves_cache = worker.leaves_snapshot_cache;
         if !checkpoints.are_taken() && !program.always_spills {
             // Change tracking is useless without periodic checkpoints.
             options.backend = Backend::HashMap;
@@ -148,8 +149,11 @@ impl JobState {
     /// Releases the local state of an ended job. Returns its working folder, which is deleted when the last
     /// task releases it.
     pub fn release(&self) -> PathBuf {
-        leftovers::unmark(&self.directory);
         self.service.stop_prefetch();
+        if self.service.leaves_cache() {
+            return self.service.work_folder();
+        }
+        leftovers::unmark(&self.directory);
         self.directory.clone()
     }
 }

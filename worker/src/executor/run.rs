@@ -107,6 +107,8 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
     let usual = WorkerOptions::new(worker, environment.slots);
     let options = WorkerOptions {
         snapshot_cache_bytes: environment.snapshot_cache_bytes.unwrap_or(usual.snapshot_cache_bytes),
+        // A worker that knows no cache would not delete it.
+        leaves_snapshot_cache: environment.snapshot_cache_bytes.is_some(),
         channel_capacity: environment.channel_capacity,
         spool_memory_bytes: environment.spool_memory_bytes,
         scratch: environment.scratch.clone(),

@@ -263,7 +263,7 @@ impl Supervisor {
                     Some(Order { term, message }) => {
                         self.last_term = self.last_term.max(term);
                         self.note_job(&message);
-                        self.state_folders.note(&message, &self.inner.sockets);
+                        self.state_folders.note(&message, &self.inner.sockets, Instant::now());
                         self.apply(Event::Order(message));
                     }
                     None => break,
@@ -276,7 +276,7 @@ impl Supervisor {
                 },
                 _ = usage_tick.tick() => {
                     self.look_up_usage();
-                    self.state_folders.sweep(|job| self.inner.machine.borrow().has_executor(job));
+                    self.state_folders.sweep(|job| self.inner.machine.borrow().has_executor(job), Instant::now());
                 }
             }
         }
@@ -295,6 +295,7 @@ impl Supervisor {
                 }
             }
         }
+        self.state_folders.close();
         self.listeners.iter().for_each(JoinHandle::abort);
     }
 

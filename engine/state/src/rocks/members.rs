@@ -34,8 +34,8 @@ impl Members {
     /// Takes an operator's databases; there must be at least one.
     pub(crate) fn new(begun: Vec<Begun>) -> (Self, Vec<Rest>) {
         let (mut stores, mut rest) = (Vec::new(), Vec::new());
-        for Begun { place, database, reusable, unchecked, has_others } in begun {
-            stores.push(RocksStore::new(place, database, reusable, !unchecked.is_empty()));
+        for Begun { place, database, reusable, originals, unchecked, has_others } in begun {
+            stores.push(RocksStore::new(place, database, reusable, originals, !unchecked.is_empty()));
             rest.push(Rest { unchecked, has_others });
         }
         (Members { stores }, rest)

@@ -3,8 +3,8 @@
 //! Modules: `tuning`, shared settings and memory; `database`, one database and its files; `expiry`, the TTL
 //! compaction filter; `deferral`, when compaction can wait; `uploads`, which files are already uploaded; `store`, writing rows;
 //! `pins`, the files at a barrier; `writing`, their upload; `early`, that of compaction's output; `native`, C++;
-//! `restore`, initialising a database. Used by a task's backend. Rows must never enter a memtable: they are
-//! ingested as sorted files, so snapshots have nothing to flush and lookups never wait.
+//! `restore`, initialising a database; `originals`, copies of its restored files. Used by a task's backend. Rows must never
+//! enter a memtable: they are ingested as sorted files, so snapshots have nothing to flush and lookups never wait.
 //!
 //! A row's key is key group, table (both big endian) and key: the order of [`crate::rows`]. Databases are per
 //! operator, not per task, so that files in a manifest belong to the operator whose rows they hold. Few tasks
@@ -16,6 +16,7 @@ mod early;
 mod expiry;
 mod members;
 mod native;
+mod originals;
 mod pins;
 mod restore;
 mod store;

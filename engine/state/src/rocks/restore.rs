@@ -13,6 +13,7 @@ use flott_schema::{Context, Error, Result};
 
 use super::ROCKSDB_FORMAT;
 use super::database::{Database, SortedFiles};
+use super::originals::Originals;
 use crate::checks::Unchecked;
 use crate::place::OperatorFiles;
 use crate::restored::RestoredPart;
@@ -30,6 +31,7 @@ pub(crate) struct Begun {
     pub(crate) database: Database,
     /// A shared directory, and the database's files in it that checkpoints may reuse.
     pub(crate) reusable: Option<(String, Vec<SnapshotFile>)>,
+    pub(crate) originals: Originals,
     /// Files not yet verified.
     pub(crate) unchecked: Vec<Unchecked>,
     /// Whether it may hold rows of foreign key groups, which are never read.
@@ -42,7 +44,14 @@ impl Begun {
         let database =
             Database::open(&place.path("db"), place.service.tuning.options_for(place.is_write_heavy))?;
         let (place, unchecked) = (place.clone(), Vec::new());
-        Ok(Begun { place, database, reusable: None, unchecked, has_others: false })
+        Ok(Begun {
+            place,
+            database,
+            reusable: None,
+            originals: Originals::default(),
+            unchecked,
+            has_others: false,
+        })
     }
 }
 
@@ -133,7 +142,9 @@ fn begin(place: &Arc<OperatorFiles>, from: &RestoreFrom, group: &Group) -> Resul
     }
     let own = base.as_ref().filter(|_| from.own);
     let reusable = own.and_then(|part| shared_files(from, &part.snapshot.files));
-    Ok(Begun { place: place.clone(), database, reusable, unchecked, has_others })
+    let originals =
+        base.as_ref().map(|part| Originals::new(&from.folder, &part.snapshot.files)).unwrap_or_default();
+    Ok(Begun { place: place.clone(), database, reusable, originals, unchecked, has_others })
 }
 
 /// Attributes an open error to the corrupt file, if there is one.

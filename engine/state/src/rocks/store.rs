@@ -12,6 +12,7 @@ use super::database::Database;
 use super::deferral::{Deferral, Usage};
 use super::early::EarlyUploads;
 use super::native;
+use super::originals::Originals;
 use super::pins::Pins;
 use super::uploads::Uploads;
 use super::writing::{Content, PinnedSnapshot, Uploader};
@@ -46,6 +47,7 @@ impl RocksStore {
         place: Arc<OperatorFiles>,
         database: Database,
         reusable: Option<(String, Vec<SnapshotFile>)>,
+        originals: Originals,
         awaits_checks: bool,
     ) -> Self {
         let uploads = reusable.map(|(folder, files)| Uploads::restored(folder, files)).unwrap_or_default();
@@ -53,7 +55,8 @@ impl RocksStore {
         let early = Arc::new(EarlyUploads::new(place.clone()));
         native::listen(database.directory(), Arc::<EarlyUploads>::downgrade(&early));
         let (uploads, is_closed) = (Mutex::new(uploads), false.into());
-        let uploader = Arc::new(Uploader { place: place.clone(), uploads, early, checks, is_closed });
+        let uploader =
+            Arc::new(Uploader { place: place.clone(), uploads, early, originals, checks, is_closed });
         let pins = Mutex::new(Pins::new(place.path("pinned")));
         RocksStore { database, pins, place, uploader, deferral: Mutex::default() }
     }

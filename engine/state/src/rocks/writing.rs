@@ -13,11 +13,12 @@ use flott_schema::{Error, ErrorKind, Result};
 use super::ROCKSDB_FORMAT;
 use super::database::Database;
 use super::early::EarlyUploads;
+use super::originals::Originals;
 use super::pins::{Pin, Pinned};
 use super::uploads::{Stored, Uploads};
 use crate::checks::Checks;
 use crate::files;
-use crate::place::{OperatorFiles, discard, put_own};
+use crate::place::{OperatorFiles, discard, is_cached, put_own};
 use crate::pool::guarded;
 use crate::rows::{ROWS_FORMAT, RowsWriter};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
@@ -27,6 +28,7 @@ pub(super) struct Uploader {
     pub(super) place: Arc<OperatorFiles>,
     pub(super) uploads: Mutex<Uploads>,
     pub(super) early: Arc<EarlyUploads>,
+    pub(super) originals: Originals,
     /// Verification of the restored files.
     pub(super) checks: Arc<Checks>,
     pub(super) is_closed: AtomicBool,
@@ -168,14 +170,15 @@ impl Writing {
         }
         let file = files::put_bytes(&self.target.folder, &format!("{}.{name}", place.stem), manifest)?;
         lock(&self.written).push((self.target.folder.clone(), file.path.clone()));
-        if !self.held.pending.barrier.kind.is_savepoint() {
+        if is_cached(&self.held.pending.barrier) {
             place.service.cache.add_bytes(self.held.checkpoint(), &self.target.folder, &file, manifest);
         }
         Ok(SnapshotFile { name: name.clone(), ..file })
     }
 
     fn store_file(&self, name: &str, pin: &Pin) -> Result<SnapshotFile> {
-        let (Uploader { place, early, is_closed, .. }, checkpoint) = (&*self.held.of, self.held.checkpoint());
+        let (Uploader { place, early, originals, is_closed, .. }, checkpoint) =
+            (&*self.held.of, self.held.checkpoint());
         if self.held.pending.is_lost() || is_closed.load(Ordering::Acquire) {
             return Err(Error::new(ErrorKind::Cancelled, "the snapshot is no longer needed"));
         }
@@ -188,10 +191,11 @@ impl Writing {
             let bytes = fs::read(&pin.path).map_err(|error| Error::io(pin.path.display(), error))?;
             return place.service.packs.add(checkpoint, &self.target, shared, name, &bytes);
         }
-        let file = match early.take(shared, name) {
+        // With the checkpoint id, an aborted checkpoint's files can be deleted regardless of later uploads.
+        let unique = format!("{}-{checkpoint}.{name}", place.stem);
+        let file = match early.take(shared, name).or_else(|| originals.copy(name, shared, &unique)) {
             Some(file) => file,
-            // With the checkpoint id, an aborted checkpoint's files can be deleted regardless of later uploads.
-            None => files::put_file(shared, &format!("{}-{checkpoint}.{name}", place.stem), &pin.path)?,
+            None => files::put_file(shared, &unique, &pin.path)?,
         };
         lock(&self.written).push((shared.to_owned(), file.path.clone()));
         let file = SnapshotFile { name: name.into(), path: files::shared_path(shared, &file.path), ..file };

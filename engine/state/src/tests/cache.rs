@@ -9,7 +9,7 @@ use flott_schema::key_group::KeyGroupRange;
 use flott_schema::snapshot::SnapshotKind;
 
 use super::kit::*;
-use crate::{Backend, Prefetch};
+use crate::{Backend, FOLDER_PREFIX, Prefetch};
 
 /// A checkpoint of two tasks with large and packed files, and an executor elsewhere that has this budget.
 fn moved(cache_bytes: u64) -> (Cluster, Taken, (Rows, Rows)) {
@@ -95,4 +95,43 @@ fn the_cache_holds_only_what_the_last_checkpoint_names() {
     let taken = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
     let named = std::collections::BTreeSet::from_iter(files(&taken).into_iter().map(|file| file.path)).len();
     until("older files stay", || fs::read_dir(cluster.service.cache.folder()).unwrap().count() == named);
+}
+
+/// A job that has left its cache, and the job that replaces it.
+fn replaced() -> (Cluster, Taken, (Rows, Rows)) {
+    let mut cluster = Cluster::with(Backend::RocksDb, cached);
+    let jobs = std::path::PathBuf::from(cluster.path("jobs"));
+    let of_job = |job: &str, options: &mut crate::StateOptions| {
+        cached(options);
+        (options.directory, options.leaves_cache) = (jobs.join(format!("{FOLDER_PREFIX}{job}")), true);
+        options.packed_file_bytes = 10_000;
+    };
+    cluster.switch_with(Backend::RocksDb, |options| of_job("old", options));
+    let mut tasks = cluster.tasks(2, None);
+    (0..100).for_each(|key| set(&mut tasks, false, key, Some(&noise(key, 1_000))));
+    let (taken, expected) = (cluster.take(&mut tasks, SnapshotKind::Checkpoint), all_rows(&tasks));
+    drop(tasks);
+    cluster.switch_with(Backend::RocksDb, |options| of_job("new", options));
+    until("the old job's working files stay", || !jobs.join(format!("{FOLDER_PREFIX}old/work")).exists());
+    (cluster, taken, expected)
+}
+
+#[test]
+fn a_successor_restores_from_the_cache_of_the_job_that_it_replaces() {
+    let (mut cluster, taken, expected) = replaced();
+    delete_files(&taken);
+    assert_eq!(cluster.restored(3, &taken), expected);
+}
+
+#[test]
+fn copies_of_another_job_that_are_cut_short_are_linked_only_once() {
+    let (mut cluster, taken, expected) = replaced();
+    for entry in fs::read_dir(format!("{}/{FOLDER_PREFIX}old/cache", cluster.path("jobs"))).unwrap() {
+        let path = entry.unwrap().path();
+        fs::remove_file(&path).unwrap();
+        fs::write(&path, "cut").unwrap();
+    }
+    assert_eq!(cluster.restored(2, &taken), expected);
+    delete_files(&taken);
+    assert_eq!(cluster.restored(2, &taken), expected, "the cache has whole copies");
 }
