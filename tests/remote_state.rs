@@ -2,6 +2,7 @@
 //! only seems shared is refused.
 
 use std::collections::BTreeSet;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use flott_connector_kit::{Proxy, Server};
@@ -24,13 +25,15 @@ struct OnS3 {
 }
 
 impl OnS3 {
+    /// Without workers, the coordinator launches them.
     fn start(workers: usize, megabytes: u64, settings: &[&str]) -> Option<Self> {
         let server = S3Server::start()?;
         let proxy = Proxy::to(server.endpoint.trim_start_matches("http://").parse().unwrap());
         let [_, access, secret] = server.keys().map(|(key, value)| format!("{key}={value}"));
         let endpoint = format!("s3.endpoint=http://{}", proxy.address());
-        let cluster =
-            Cluster::prepare(workers).with(&[&endpoint, &access, &secret, "worker.slots=1"]).started();
+        let mut keys = vec![&*endpoint, &access, &secret, "worker.slots=1"];
+        keys.extend((workers == 0).then_some("coordinator.launcher=local"));
+        let cluster = Cluster::prepare(workers).with(&keys).started();
         let (folder, started) = (tempfile::tempdir().unwrap(), Instant::now());
         // For each of 256 keys, with a margin for compression.
         std::fs::write(folder.path().join("ballast"), (megabytes * 5_000).to_string()).unwrap();
@@ -54,6 +57,18 @@ impl OnS3 {
         let job = &answer["application/json"]["schema"]["properties"]["jobs"]["items"];
         let names = |fields: &Value| fields.as_object().unwrap().keys().cloned().collect::<BTreeSet<_>>();
         assert_eq!(names(&self.health()[part]), names(&job["properties"][part]["properties"]));
+    }
+
+    /// Replaces the job by the same program.
+    fn upgrade(&self, flags: &[&str]) -> Command {
+        let (program, place) = (example_text("test_job"), self.folder.path().to_str().unwrap());
+        self.cluster
+            .flott(&[&["upgrade", "--json"], flags, &[&self.job, &program, "checker", place]].concat())
+    }
+
+    fn follow_successor(&mut self) {
+        let upgrade = get(&self.cluster, &format!("/jobs/{}/upgrade", self.job)).unwrap();
+        self.job = upgrade["successor"].as_str().unwrap().into();
     }
 
     fn finish(self) {
@@ -105,6 +120,49 @@ fn a_rescale_that_waits_for_its_state_outlasts_the_leader() {
     assert!(said.stderr.contains("the rescale is requested again"), "{}", said.stderr);
     said.succeeded();
     assert_eq!((cluster.executors().len(), restarts(cluster, &on.job)), (3, 0));
+    on.finish();
+}
+
+#[test]
+fn an_upgrade_downloads_only_what_new_workers_lack_and_before_the_job_stops() {
+    let Some(mut on) = OnS3::start(0, 18, &["execution.checkpointing.savepoint-dir=s3://bucket/savepoints"])
+    else {
+        return;
+    };
+    // The first checkpoint copies the restored files, unless a compaction has replaced them by then.
+    let copies = on.proxy.intercept(b"x-amz-copy-source");
+    let has_copied = (0..5).any(|_| {
+        let (before, mut command, mut has_copied) = (on.proxy.downloaded_bytes(), on.upgrade(&[]), false);
+        let upgrade = std::thread::spawn(move || run(&mut command));
+        while !upgrade.is_finished() {
+            // The client repeats a request that is lost.
+            has_copied |= copies.try_recv().map(|copy| copy.hang_up()).is_ok();
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        upgrade.join().unwrap().succeeded();
+        on.follow_successor();
+        let downloaded = on.proxy.downloaded_bytes() - before;
+        assert!(downloaded < 2 << 20, "{downloaded} bytes, though the workers had the state");
+        has_copied
+    });
+    assert!(has_copied);
+
+    on.proxy.limit(Some(2 << 20));
+    let said = std::thread::scope(|scope| {
+        let mut command = on.upgrade(&["-p", "3"]);
+        let upgrade = scope.spawn(move || run(&mut command));
+        on.cluster
+            .until("nothing is prefetched", |_| on.health()["prefetch"]["missing-bytes"].as_u64() > Some(0));
+        assert_eq!(get(&on.cluster, &format!("/jobs/{}/upgrade", on.job)).unwrap()["stage"], "PREFETCHING");
+        on.cluster.wait_for(&on.job, "RUNNING");
+        await_checkpoint(&on.cluster, &on.job);
+        on.proxy.limit(None);
+        upgrade.join().unwrap()
+    });
+    assert!(said.stderr.contains("of state are in place"), "{}", said.stderr);
+    said.succeeded();
+    on.follow_successor();
+    on.cluster.until("the job has not three executors", |cluster| cluster.executors().len() == 3);
     on.finish();
 }
 

@@ -72,7 +72,7 @@ impl Wait {
         Ok(())
     }
 
-    /// How far the state has moved that a rescale or drain waits for: of one job, or of any. Since that may take
+    /// How far the state has moved that a rescale, drain or upgrade waits for: of one job, or of any. Since that may take
     /// minutes, it is printed now and then where no line is drawn.
     pub fn prefetch(&self, client: &Client, job: Option<&str>) -> Option<String> {
         let query = job.map_or_else(String::new, |job| format!("?jobs={job}"));

@@ -40,12 +40,25 @@ impl Replacement<'_> {
         let Replacement { old, new, word, .. } = self;
         eprintln!("the cluster replaces job {old} by job {new}, also if this command ends");
         let wait = Wait::begin(format!("the {word} of job {old}"), PATIENCE);
+        let mut is_prefetching = false;
         let status = loop {
             match self.status() {
                 Ok(Some(status)) if ["DONE", "ROLLED_BACK", "ABANDONED"].contains(&&*status.stage) => {
                     break status;
                 }
-                Ok(Some(status)) => wait.step(&status.stage.to_lowercase().replace('_', " "))?,
+                Ok(Some(status)) if status.stage == "PREFETCHING" => {
+                    is_prefetching = true;
+                    wait.step(&wait.prefetch(self.client, Some(old)).unwrap_or_default())?;
+                }
+                Ok(Some(status)) => {
+                    is_prefetching = false;
+                    wait.step(&status.stage.to_lowercase().replace('_', " "))?;
+                }
+                Ok(None) if is_prefetching => {
+                    let cause =
+                        format!("the leader has changed before the {word} began, and job {old} is as it was");
+                    return Err(Error::new(ErrorKind::Io, cause).with_remedy("run the command again"));
+                }
                 Ok(None) => {
                     return Err(Error::new(
                         ErrorKind::Io,

@@ -64,7 +64,7 @@ pub struct Arguments {
     #[arg(long, value_name = "DURATION", default_value = "0 s", value_parser = length)]
     trial: Duration,
 
-    /// How long the old job may take to stop, and the new one to complete a checkpoint after its trial
+    /// How long each may take: the prefetch, the old job's stop, and the new job's first checkpoint after its trial
     #[arg(long, value_name = "DURATION", default_value = "5 min", value_parser = length)]
     timeout: Duration,
 

@@ -81,7 +81,7 @@ impl JobRecord {
     }
 
     /// Whether it has failed since its last checkpoint, from which it would restart again.
-    fn is_in_restart_loop(&self) -> bool {
+    pub(crate) fn is_in_restart_loop(&self) -> bool {
         let failed_ms = self.exceptions.latest().last().map(|exception| exception.at_ms);
         let completed_ms = self.checkpoints.retained().last().map(|last| last.triggered_ms);
         self.spec.settings.checkpoints.are_taken() && failed_ms > completed_ms

@@ -3,6 +3,7 @@
 use super::disposals::Disposals;
 use super::flame_cache::Flames;
 use super::options::RestOptions;
+use super::prefetching_upgrades::PrefetchingUpgrades;
 use super::rescales::Rescales;
 use super::services::Services;
 use crate::trends::Trends;
@@ -15,6 +16,7 @@ pub(super) struct Api {
     pub(super) address: String,
     pub(super) disposals: Disposals,
     pub(super) rescales: Rescales,
+    pub(super) upgrades: PrefetchingUpgrades,
     pub(super) trends: Trends,
     pub(super) flames: Flames,
 }

@@ -45,6 +45,7 @@ mod options;
 mod origin;
 mod page;
 mod path;
+mod prefetching_upgrades;
 mod probe;
 mod redact;
 mod rescales;

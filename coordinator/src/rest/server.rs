@@ -57,6 +57,7 @@ impl Server {
             trends: Trends::default(),
             flames: Default::default(),
             rescales: Default::default(),
+            upgrades: Default::default(),
         });
         let (shared, own) = (api.clone(), api.clone());
         let handlers: Handlers =

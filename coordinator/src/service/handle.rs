@@ -17,7 +17,8 @@ use crate::checkpoints::{Keeper, Ledger};
 use crate::journal::Role;
 use crate::launch::Ending;
 use crate::machine::{
-    ClusterState, Event, JobOutcome, JobRecord, JobState, OperationId, Purpose, ScalingDecision, check_graph,
+    ClusterState, Event, JobOutcome, JobRecord, JobState, OperationId, Purpose, ScalingDecision, Upgrade,
+    check_graph,
 };
 
 /// A query on the state and the time, see [`Handle::read_with_time`].
@@ -89,6 +90,10 @@ pub(super) enum Command {
     StandBy {
         job: JobId,
         reply: Reply<()>,
+    },
+    WarmUp {
+        upgrade: Box<Upgrade>,
+        reply: Reply<bool>,
     },
     NewWorker {
         reply: Reply<WorkerId>,

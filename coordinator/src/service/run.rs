@@ -248,6 +248,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 self.ledger.stand_by(&self.state, job, now);
                 let _ = reply.send(Ok(()));
             }
+            Command::WarmUp { upgrade, reply } => drop(reply.send(Ok(self.warm_up(&upgrade)))),
             Command::Stop(ending) => {
                 self.ending = ending;
                 return std::ops::ControlFlow::Break(());
@@ -285,6 +286,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             Command::Snapshot { .. }
             | Command::Scale { .. }
             | Command::StandBy { .. }
+            | Command::WarmUp { .. }
             | Command::Write { .. }
             | Command::NewWorker { .. }
             | Command::FromWorker { .. }

@@ -131,6 +131,9 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         {
             return Err(CoordinatorError::AwaitsState { job });
         }
+        if purpose == Purpose::Rescale {
+            tracing::info!(%job, parallelism = ?request.parallelism, "rescale requested");
+        }
         // Take a checkpoint first while tasks still run, so that the one that pauses them stores only the
         // changes since.
         let ahead = (purpose == Purpose::Rescale && stores_changes(record)).then(|| {

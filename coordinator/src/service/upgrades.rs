@@ -1,11 +1,17 @@
 //! Commits upgrades, and tells the machine when one has waited long enough. The machine makes every move.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flott_schema::ids::JobId;
+use flott_schema::graph::{JobGraph, Vertex};
+use flott_schema::ids::{JobId, VertexId};
 
 use super::error::CoordinatorError;
-use super::handle::{Handle, SnapshotRequest};
+use super::handle::{Command, Handle, SnapshotRequest};
+use super::run::Coordinator;
+use crate::checkpoints::stores_changes;
+use crate::journal::Journal;
+use crate::link::WorkerLink;
 use crate::machine::{ClusterState, Event, JobRecord, OperationId, Purpose, Upgrade};
 
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -18,6 +24,11 @@ impl Handle {
         }
         self.write("upgrade", move |at_ms| Event::UpgradeRequested { upgrade: Box::new(upgrade), at_ms })
             .await
+    }
+
+    /// Has the successor's state fetched where its tasks will run. Returns whether the job may stop now; if not, ask again soon.
+    pub async fn warm_up(&self, upgrade: &Upgrade) -> Result<bool, CoordinatorError> {
+        self.ask("upgrade", |reply| Command::WarmUp { upgrade: Box::new(upgrade.clone()), reply }).await
     }
 
     /// Never returns.
@@ -48,6 +59,49 @@ impl Handle {
         }
         Ok(())
     }
+}
+
+impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
+    /// The job's own executors fetch as for a rescale, and the successor inherits their caches. Missing workers are launched
+    /// first. An upgrade that will be refused waits for nothing, nor does one of a failing job.
+    pub(super) fn warm_up(&mut self, upgrade: &Upgrade) -> bool {
+        let (state, now) = (&self.state, self.now());
+        let Some((old, new)) = state.job(upgrade.job).zip(upgrade.spec.as_ref()) else { return true };
+        let parallelism = changed_parallelism(old.graph(), &new.effective_graph());
+        if parallelism.is_empty()
+            || !stores_changes(old)
+            || upgrade.rewinds
+            || upgrade.stop.kind.is_savepoint()
+            || state.upgrade_obstacle(upgrade).is_some()
+            || old.is_in_restart_loop()
+            || old.snapshot_obstacle().is_some()
+        {
+            return true;
+        }
+        match old.rescale_obstacle(&parallelism, state.slots()) {
+            None => self.ledger.warm_up(state, upgrade.job, &parallelism, now),
+            Some(_) => !self
+                .workers
+                .as_mut()
+                .is_some_and(|workers| workers.reserve(state, old, &parallelism, now.wall_ms)),
+        }
+    }
+}
+
+/// The parallelism that `new` has in place of each vertex of `old`, where that differs.
+fn changed_parallelism(old: &JobGraph, new: &JobGraph) -> BTreeMap<VertexId, u32> {
+    let of_heir = |vertex: &Vertex| {
+        let has = |other: &Vertex, uid: &str| other.operators.iter().any(|operator| operator.uid == uid);
+        let heir =
+            vertex.operators.iter().find_map(|one| new.vertices.iter().find(|other| has(other, &one.uid)));
+        heir.map(|heir| heir.parallelism)
+    };
+    let changed = |vertex: &Vertex| {
+        let mut alike = old.vertices.iter().filter(|other| other.parallelism == vertex.parallelism);
+        let tasks = of_heir(vertex).or_else(|| alike.find_map(of_heir))?.min(vertex.max_parallelism);
+        (tasks != vertex.parallelism).then_some((vertex.id, tasks))
+    };
+    old.vertices.iter().filter_map(changed).collect()
 }
 
 /// Why the successor would only wait for slots, in a cluster that starts no workers.

@@ -32,6 +32,7 @@ struct ProxyState {
     /// 0 means unlimited.
     bytes_per_second: AtomicU64,
     request_delay_ms: AtomicU64,
+    answered_bytes: AtomicU64,
     connections: Mutex<Vec<TcpStream>>,
     /// See [`Proxy::intercept`].
     wanted: Mutex<Option<(Vec<u8>, SyncSender<LateRequest>)>>,
@@ -79,6 +80,7 @@ impl Proxy {
             is_closed: AtomicBool::new(false),
             bytes_per_second: AtomicU64::new(0),
             request_delay_ms: AtomicU64::new(0),
+            answered_bytes: AtomicU64::new(0),
             connections: Mutex::default(),
             wanted: Mutex::default(),
         });
@@ -105,6 +107,11 @@ impl Proxy {
     /// Limits bytes per second, per connection and direction; `None` is unlimited.
     pub fn limit(&self, bytes_per_second: Option<u64>) {
         self.shared.bytes_per_second.store(bytes_per_second.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// How much the server has sent to all clients.
+    pub fn downloaded_bytes(&self) -> u64 {
+        self.shared.answered_bytes.load(Ordering::Relaxed)
     }
 
     /// Delays what clients send. That slows requests, but not a stream from the server.
@@ -197,6 +204,7 @@ impl ProxyState {
                 }
             } else {
                 answers.fetch_add(1, Ordering::Relaxed);
+                self.answered_bytes.fetch_add(count as u64, Ordering::Relaxed);
             }
             while self.is_held.load(Ordering::Relaxed) {
                 std::thread::sleep(LOOK);

@@ -124,18 +124,28 @@ pub(super) async fn basis(api: &Api, job: JobId, asked: Asked<'_>) -> Result<Htt
 
 /// `GET /jobs/:jobid/upgrade`.
 pub(super) async fn status(api: &Api, job: JobId) -> Result<HttpResponse, ApiError> {
-    let show = move |state: &ClusterState| {
-        state.upgrade_of(job).map(|upgrade| {
-            json!({
-                "stage": upgrade.stage.word(),
-                "successor": upgrade.successor.to_string(),
-                "fallback": upgrade.fallback.to_string(),
-                "snapshot": upgrade.snapshot.as_ref().map(|snapshot| &snapshot.folder),
-                "reason": upgrade.reason,
-            })
+    let show = |upgrade: &Upgrade, stage: &str| {
+        json!({
+            "stage": stage,
+            "successor": upgrade.successor.to_string(),
+            "fallback": upgrade.fallback.to_string(),
+            "snapshot": upgrade.snapshot.as_ref().map(|snapshot| &snapshot.folder),
+            "reason": upgrade.reason,
         })
     };
-    let shown = api.services.handle.read("upgrade", show).await?;
+    // Read first: an upgrade leaves that list only after it is committed.
+    let early = api.upgrades.of(job);
+    let shown = api.services.handle.read("upgrade", move |state: &ClusterState| {
+        // A request that is about to be refused must not hide the upgrade that stands in its way.
+        let is_taken = state.upgrade_of(job).is_some_and(|last| last.stage != UpgradeStage::Abandoned);
+        match early.filter(|early| !is_taken && !state.knows_upgrade(early)) {
+            Some(early) => {
+                Some(show(&early, if early.stage.is_over() { early.stage.word() } else { "PREFETCHING" }))
+            }
+            None => state.upgrade_of(job).map(|upgrade| show(upgrade, upgrade.stage.word())),
+        }
+    });
+    let shown = shown.await?;
     shown.map(|shown| json(&shown)).ok_or_else(|| ApiError::not_found(format!("Job {job} has no upgrade.")))
 }
 
@@ -243,6 +253,7 @@ pub(super) async fn begin(
     };
     let upgrade =
         api.services.handle.read_with_ledger("upgrade", make).await?.ok_or_else(|| ApiError::no_job(job))?;
-    api.services.handle.upgrade(upgrade.map_err(|error| ApiError::bad_request(error.to_string()))?).await?;
+    let upgrade = upgrade.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    api.upgrades.begin(&api.services.handle, upgrade).await?;
     Ok(with_status(StatusCode::ACCEPTED, Body::of(&json!({ "jobUrl": format!("/jobs/{successor}") }))))
 }
