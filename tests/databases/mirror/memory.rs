@@ -8,6 +8,10 @@ use super::COLUMNS;
 use crate::servers::Process;
 use crate::servers::sql::{RESTARTS, Script};
 
+const BACKPRESSURE_WAIT: Duration = Duration::from_secs(12);
+/// Sinks that write files go on without their server.
+const SETTLED: Duration = Duration::from_secs(3);
+
 /// Stops a server with SIGSTOP, which saves its restart.
 pub struct Frozen<'a>(pub &'a Process);
 
@@ -55,18 +59,31 @@ pub fn memory_stays_flat(job: &str, server: &mut dyn Server, growth_max_mib: u64
     script.eventually(|script| script.last_checkpoint().is_some(), true);
     server.take_away();
     let (began, mut before) = (Instant::now(), peak_mib(&script, Duration::from_millis(filling)));
-    // On a busy machine the buffers are still filling. A leak would go on afterwards.
-    while began.elapsed() < Duration::from_secs(5)
-        && let later = peak_mib(&script, Duration::from_millis(500))
-        && later > before
-    {
-        before = later;
+    // Held changes reach the sink only after a checkpoint, so its backpressure may come late. A leak would never end.
+    let mut grown = Instant::now();
+    while began.elapsed() < BACKPRESSURE_WAIT && grown.elapsed() < SETTLED {
+        let (busy, since) = (busy_time(&script), Instant::now());
+        let later = peak_mib(&script, Duration::from_millis(500));
+        if later > before {
+            (before, grown) = (later, Instant::now());
+        } else if busy_time(&script).saturating_sub(busy) < since.elapsed() / 4 {
+            break;
+        }
     }
     let peak = peak_mib(&script, Duration::from_millis(absence));
     server.give_back();
     println!("{} away_seconds={} before_mib={before} peak_mib={peak}", super::test_name(), absence / 1000);
     assert!(peak <= before + growth_max_mib, "memory grew from {before} to {peak} MiB: {}", script.stderr());
     script.wait_for_checkpoint();
+}
+
+/// For how long the job's threads have run, or have waited for a core.
+fn busy_time(script: &Script) -> Duration {
+    let threads = std::fs::read_dir(format!("/proc/{}/task", script.id())).unwrap().flatten();
+    let times = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
+    Duration::from_nanos(
+        times.map(|line| line.split(' ').take(2).map(|ns| ns.parse::<u64>().unwrap()).sum::<u64>()).sum(),
+    )
 }
 
 /// The most resident memory during this time, without pages of files.
