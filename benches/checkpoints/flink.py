@@ -107,5 +107,5 @@ class FlinkCluster(SqlCluster):
         wait(lambda: {vertex["id"]: vertex["parallelism"] for vertex in job.get()["vertices"]} == wanted, 0.2, seconds)
         job.await_tasks()
 
-    def printed(self, job: Job) -> str:
+    def printed(self) -> str:
         return "worker-*/console"

@@ -6,6 +6,7 @@
   rescale     the pause of `flott rescale`, with the state in S3
   drain       the same for `flott cluster drain-worker`
   upgrade     the pause of `flott upgrade`, and the time of a query of one key's state, with checkpoints on a disk
+  upgrade-s3  the pause of `flott upgrade`, with the state in S3
   requests    S3 requests for a small checkpoint of 12 stateful tasks in one executor
   standby     from the loss of a worker to the next output
   outage      what a job does while S3 refuses connections
@@ -114,7 +115,7 @@ def trickling(cluster: SqlCluster, proxy: Proxy, megabytes: int, tasks: int, set
     wait(lambda: job.state() and any(vertex["status"] == "FINISHED" for vertex in job.get()["vertices"]), 0.5, PATIENCE)
     job.await_checkpoints(2, PATIENCE)
     proxy.settle(5, PATIENCE)
-    with watching(cluster.folder / "log", cluster.printed(job)) as outputs:
+    with watching(cluster.folder / "log", cluster.printed()) as outputs:
         outputs.await_all(tasks, time.time() + 0.5, PATIENCE)
         yield job, outputs
 
@@ -170,13 +171,33 @@ def upgrade(given: Given, folder: Path) -> str:
         keys = range(1, given.megabytes * 1000, given.megabytes * 100)
         lookup = statistics.median(seconds(f"SELECT * FROM {state} WHERE id = {key}", 1) for key in keys)
         idle = statistics.median(seconds("SELECT 1", 1) for _ in keys)
-        with watching(cluster.folder / "log", "*/flott-executor-*.out") as outputs:
+        with watching(cluster.folder / "log", cluster.printed()) as outputs:
             outputs.await_all(1, time.time() + 0.5, PATIENCE)
             began = time.time()
             cluster.command("upgrade", job.id, str(script), seconds=PATIENCE)
             ended = outputs.await_all(1, time.time(), PATIENCE)
             pause = f"longest gap in the output {outputs.longest_gap(began):.2f} s, command {ended - began:.1f} s"
         return f"{size:.0f} MB: {pause}; `flott sql` for one key {lookup * 1000:.0f} ms, for SELECT 1 {idle * 1000:.0f} ms"
+
+
+def upgrade_s3(given: Given, folder: Path) -> str:
+    old, new = given.tasks
+    with (
+        with_store(given, folder, max(old, new), 1) as (cluster, proxy),
+        trickling(cluster, proxy, given.megabytes, old, {}) as (job, outputs),
+    ):
+        size, script = job.state_megabytes(), folder / "job.sql"
+        script.write_text(jobs.loaded(given.megabytes))
+
+        def replace() -> None:
+            cluster.command("upgrade", "-p", str(new), "--timeout", "1 h", job.id, str(script), seconds=PATIENCE)
+            job.id = job.get("/upgrade")["successor"]
+
+        figures = moved(job, proxy, outputs, new, replace)
+        first = min(job.get("/checkpoints")["history"], key=lambda one: one["id"])
+        sent = proxy.up.megabytes(job.deployed(), time.time())
+        stored = f"first checkpoint in {first['end_to_end_duration'] / 1000:.1f} s, {sent:.1f} MB sent since the pause"
+        return f"{size:.0f} MB, {old} to {new} workers: {figures}; {stored}, {len(job.failures())} failures"
 
 
 def standby(given: Given, folder: Path) -> str:
@@ -256,7 +277,8 @@ def idle(given: Given, folder: Path) -> str:
 
 
 MEASUREMENTS = {
-    one.__name__.replace("_", "-"): one for one in (small, full_speed, rescale, drain, upgrade, requests, standby, outage, idle)
+    one.__name__.replace("_", "-"): one
+    for one in (small, full_speed, rescale, drain, upgrade, upgrade_s3, requests, standby, outage, idle)
 }
 ALSO_ON_FLINK = ["small", "full-speed", "rescale"]
 
@@ -266,7 +288,7 @@ def main() -> None:
     parser.add_argument("names", nargs="+", choices=[*MEASUREMENTS, "all"], metavar="NAME", help="a measurement, or all")
     add_arguments(parser)
     for flag, default, meaning in [
-        ("--megabytes", 500, "full-speed, rescale, drain, upgrade, standby: the size of the state"),
+        ("--megabytes", 500, "full-speed, rescale, drain, upgrades, standby: the size of the state"),
         ("--seconds", 10, "small: the length of each run"),
         ("--interval-ms", 100, "small: between checkpoints"),
         ("--rounds", 1, "full-speed: runs of each job, of which the cheapest counts"),
@@ -278,7 +300,7 @@ def main() -> None:
     ]:
         parser.add_argument(flag, type=positive, default=default, metavar="N", help=f"{meaning}; default {default}")
     parser.add_argument(
-        "--tasks", type=positive, nargs=2, default=[1, 2], metavar=("OLD", "NEW"), help="rescale: one a worker; default 1 2"
+        "--tasks", type=positive, nargs=2, default=[1, 2], metavar=("OLD", "NEW"), help="rescale, upgrade-s3: one a worker; default 1 2"
     )
     parser.add_argument("--no-standby", action="store_true", help="standby: the same loss without one")
     parser.add_argument("--flink", action="store_true", help=f"{', '.join(ALSO_ON_FLINK)}: a second line, for Flink (JDK 17, pip, Maven)")

@@ -176,9 +176,9 @@ class SqlCluster:
     def rescale(self, job: "Job", tasks: int, seconds: float = PATIENCE_SECONDS) -> None:
         self.command("rescale", job.id, "-p", str(tasks), "--timeout", f"{seconds:.0f} s", seconds=seconds)
 
-    def printed(self, job: "Job") -> str:
-        """The pattern of the files below `log` that have the job's output."""
-        return f"*/flott-executor-{job.id}*.out"
+    def printed(self) -> str:
+        """The pattern of the files below `log` that have the jobs' output."""
+        return "*/flott-executor-*.out"
 
 
 @dataclass
