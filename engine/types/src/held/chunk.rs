@@ -37,6 +37,11 @@ impl Format {
         rows.encode(&mut bytes).map(|()| bytes)
     }
 
+    /// Whether a chunk was written under this declaration.
+    pub fn is_of(&self, chunk: &[u8]) -> bool {
+        chunk.starts_with(&self.header)
+    }
+
     /// Rows that were held under another declaration get today's columns, by name. A new column is null.
     pub fn decode(&self, table: &HeldTable, bytes: &[u8]) -> Result<ChangeBatch> {
         if let Some(rows) = bytes.strip_prefix(&self.header[..]) {

@@ -3,6 +3,7 @@
 //! Nobody knows whether a request of a killed task, or one without an answer, is still on its way. Its keys are *suspects*.
 //! Their newer changes are kept, and are written again at growing intervals.
 
+use arrow_array::new_null_array;
 use hashbrown::HashMap;
 
 use flott_dataflow::columnar::{ChangeBatch, KeyColumn, key_hashes};
@@ -88,33 +89,54 @@ impl Schedule {
 pub(super) enum Phase {
     /// The restored changes are not yet written. What is kept may be older than what the sink has.
     Restored,
-    /// Starts the schedule at the next look at the clock.
+    /// Takes the schedule up at the next look at the clock.
     Written,
     Waiting(Schedule),
     /// With the rest of the schedule.
     Due(Option<Schedule>),
     Writing(Option<Schedule>),
-    /// The input has ended.
+    /// The input has ended before the restored changes were written.
     Ended,
 }
 
 /// The repair of an earlier attempt's requests. Those can only have changes that the snapshot holds.
 pub(super) struct RestoreRepair {
     suspects: Suspects,
+    /// The keys of the suspects, for the next attempt.
+    pub keys: Store,
     /// The last written change of each suspect that has had several.
     pub kept: Store,
     pub phase: Phase,
+    /// Of the schedule. A restart without new suspects does not prolong it.
+    pub start_ms: Option<i64>,
 }
 
 impl RestoreRepair {
-    /// `held` and `kept` are restored. Returns nothing if there is no suspect.
-    pub fn new(held: &Store, was_sending: bool, kept: Store, chunks: &OrderedRows) -> Result<Option<Self>> {
+    /// The stores are restored. Returns nothing if there is no suspect.
+    pub fn new(
+        held: &Store,
+        was_sending: bool,
+        [mut keys, mut kept]: [Store; 2],
+        start_ms: Option<i64>,
+        chunks: &mut OrderedRows,
+    ) -> Result<Option<Self>> {
         let mut suspects = Suspects::new(held.table.hashed_key());
+        keys.each_restored(chunks, &mut |rows| suspects.add(rows).map(|()| true))?;
         // Without a limit: a kept change whose key were no suspect would become outdated.
         kept.each_restored(chunks, &mut |rows| {
             suspects.add(rows)?;
             suspects.mark_changed(rows).map(|()| true)
         })?;
+        // Failures in quick succession keep the repair going. The newest needs room.
+        if was_sending && suspects.count() > SUSPECTS_MAX / 2 {
+            notices::say(&format!(
+                "earlier attempts were writing over {} keys of table '{}' in one task; their late requests are no longer repaired",
+                SUSPECTS_MAX / 2,
+                held.table.name
+            ));
+            keys.clear(chunks).and_then(|()| kept.clear(chunks))?;
+            suspects = Suspects::new(held.table.hashed_key());
+        }
         held.each_restored(chunks, &mut |rows| {
             let has_room = was_sending && suspects.count() < SUSPECTS_MAX;
             if has_room { suspects.add(rows) } else { suspects.mark_changed(rows) }?;
@@ -128,7 +150,8 @@ impl RestoreRepair {
             ));
         }
         let phase = if held.has_open() { Phase::Restored } else { Phase::Written };
-        Ok((suspects.count() > 0).then_some(RestoreRepair { suspects, kept, phase }))
+        let start_ms = start_ms.filter(|_| !was_sending);
+        Ok((suspects.count() > 0).then_some(RestoreRepair { suspects, keys, kept, phase, start_ms }))
     }
 
     /// For changes that begin to wait.
@@ -140,15 +163,23 @@ impl RestoreRepair {
     pub fn keep(&mut self, rows: &ChangeBatch, chunks: &mut OrderedRows) -> Result<()> {
         match self.phase {
             Phase::Writing(_) => Ok(()),
-            phase => {
-                self.kept.push(self.suspects.rows_among(rows, matches!(phase, Phase::Restored))?, chunks)
+            Phase::Restored => {
+                self.keys
+                    .push(only_key(&self.suspects.rows_among(rows, false)?, &self.keys.table.key)?, chunks)?;
+                self.kept.push(self.suspects.rows_among(rows, true)?, chunks)
             }
+            _ => self.kept.push(self.suspects.rows_among(rows, false)?, chunks),
         }
+    }
+
+    pub fn clear(&mut self, chunks: &mut OrderedRows) -> Result<()> {
+        self.keys.clear(chunks)?;
+        self.kept.clear(chunks)
     }
 
     pub fn poll(&mut self, now_ms: i64) {
         self.phase = match self.phase {
-            Phase::Written => Phase::Waiting(Schedule::starting(now_ms)),
+            Phase::Written => Phase::Waiting(Schedule::starting(*self.start_ms.get_or_insert(now_ms))),
             Phase::Waiting(schedule) if schedule.due_ms() <= now_ms => Phase::Due(schedule.after(now_ms)),
             phase => phase,
         };
@@ -162,10 +193,13 @@ impl RestoreRepair {
         }
     }
 
-    /// A repeat that is under way is the last.
+    /// Leaves one last repeat.
     pub fn end(&mut self) {
-        self.phase =
-            if matches!(self.phase, Phase::Writing(_)) { Phase::Writing(None) } else { Phase::Ended };
+        self.phase = match self.phase {
+            Phase::Restored | Phase::Ended => Phase::Ended,
+            Phase::Writing(_) => Phase::Writing(None),
+            Phase::Written | Phase::Waiting(_) | Phase::Due(_) => Phase::Due(None),
+        };
     }
 
     /// Makes the kept changes readable, if it is time to.
@@ -184,9 +218,18 @@ impl RestoreRepair {
                 self.kept.pause();
                 self.phase = Phase::Waiting(rest);
             }
-            Phase::Writing(None) => return self.kept.clear(chunks).map(|()| false),
+            Phase::Writing(None) => return self.clear(chunks).map(|()| false),
             _ => {}
         }
         Ok(true)
     }
+}
+
+/// The rows with nulls in all other columns.
+fn only_key(rows: &ChangeBatch, key: &[usize]) -> Result<ChangeBatch> {
+    let columns = rows.columns().iter().enumerate().map(|(at, column)| match key.contains(&at) {
+        true => column.clone(),
+        false => new_null_array(column.data_type(), rows.len()),
+    });
+    ChangeBatch::new(rows.len(), columns.collect())
 }

@@ -8,7 +8,7 @@ use flott_dataflow::context::{OperatorContext, TaskContext};
 use flott_dataflow::cut::Cut;
 use flott_dataflow::element::Barrier;
 use flott_dataflow::notices;
-use flott_dataflow::snapshot::{ListMode, StateBackend, TableSpec};
+use flott_dataflow::snapshot::{AfterBarrier, ListMode, StateBackend, TableSpec};
 use flott_dataflow::state::OrderedRows;
 use flott_schema::{Error, ErrorCode, Result};
 
@@ -18,8 +18,10 @@ use super::table::HeldTable;
 
 /// The names of the lists and of the table in snapshots.
 const LIST: &str = "held-changes.1";
-/// What a [`RestoreRepair`] keeps, with items like those of [`LIST`].
+/// The two stores of a [`RestoreRepair`], with items like those of [`LIST`], and the start of its schedule.
+const SUSPECTS: &str = "held-suspects.1";
 const KEPT: &str = "held-repair.1";
+const REPAIR_START: &str = "held-repair-start.1";
 /// Has an empty item if the task may send held changes before its next snapshot.
 const SENDING: &str = "held-sending.1";
 const CHUNKS: &str = "held-chunks.1";
@@ -99,22 +101,37 @@ impl Held {
     }
 
     fn restore_repair(&mut self, state: &dyn StateBackend) -> Result<()> {
-        let (was_sending, items) = (!state.list(SENDING)?.is_empty(), state.list(KEPT)?);
-        let Some(held) = self.stores.first().filter(|_| was_sending || !items.is_empty()) else {
+        let (was_sending, keys, kept) =
+            (!state.list(SENDING)?.is_empty(), state.list(SUSPECTS)?, state.list(KEPT)?);
+        let starts =
+            state.list(REPAIR_START)?.iter().map(|item| decode_value(item)).collect::<Result<Vec<i64>>>()?;
+        let Some(held) = self.stores.first().filter(|_| was_sending || !keys.is_empty() || !kept.is_empty())
+        else {
             return Ok(());
         };
-        let table = HeldTable {
-            uid: format!("{}/repair", held.table.uid),
-            takes_upserts: true,
-            ..held.table.clone()
+        let mut restored = |name: &str, items: Vec<Vec<u8>>| -> Result<Store> {
+            let table = HeldTable {
+                uid: format!("{}/{name}", held.table.uid),
+                takes_upserts: true,
+                ..held.table.clone()
+            };
+            let mut store = Store::new(table, &self.task, self.budget_bytes)?;
+            for item in items {
+                // A repeat must not write nulls into new columns.
+                match decode_value(&item)? {
+                    saved if store.is_like(&saved) => store.restore(saved)?,
+                    Saved { spills, .. } => store.remove(&spills, &mut self.chunks)?,
+                }
+            }
+            Ok(store)
         };
-        let mut kept = Store::new(table, &self.task, self.budget_bytes)?;
-        items.iter().try_for_each(|item| kept.restore(decode_value(item)?))?;
+        let mut stores = [restored("suspects", keys)?, restored("repair", kept)?];
         // Changes that do not come through here would outdate what is kept.
         if !self.task.snapshots.last_commit_waits() || !held.table.needs_repair {
-            return kept.clear(&mut self.chunks);
+            return stores.iter_mut().try_for_each(|store| store.clear(&mut self.chunks));
         }
-        self.repair = RestoreRepair::new(held, was_sending, kept, &self.chunks)?;
+        self.repair =
+            RestoreRepair::new(held, was_sending, stores, starts.into_iter().max(), &mut self.chunks)?;
         Ok(())
     }
 
@@ -153,7 +170,7 @@ impl Held {
     }
 
     /// Saves all changes. Those before a whole cut are due once its checkpoint, or a later one, is complete.
-    pub fn snapshot(&mut self, &Barrier { checkpoint, after, .. }: &Barrier) -> Result<()> {
+    pub fn snapshot(&mut self, &Barrier { checkpoint, kind, after, .. }: &Barrier) -> Result<()> {
         self.cut = self.task.snapshots.cut();
         self.commits_with = self.commits_with.map(|first| first.min(checkpoint));
         self.chunks.hold();
@@ -166,20 +183,28 @@ impl Held {
                 encode_value(&saved, items.push_mut(Vec::new()))?;
             }
         }
-        // A savepoint may be restored at any time, and by another query.
-        if let Some(mut repair) = self.repair.take_if(|_| after.stops()) {
-            repair.kept.clear(&mut self.chunks)?;
+        // The job may end for good, and its savepoint be restored at any time. A rescale takes a checkpoint.
+        let is_last = after == AfterBarrier::Drain || after.stops() && kind.is_savepoint();
+        if let Some(mut repair) = self.repair.take_if(|_| is_last) {
+            repair.clear(&mut self.chunks)?;
         }
-        let mut kept = Vec::new();
-        if let Some(repair) = &mut self.repair
-            && let Some(saved) = repair.kept.save(self.budget_bytes / LISTED_PART, &mut self.chunks)?
-        {
-            encode_value(&saved, kept.push_mut(Vec::new()))?;
+        let [mut keys, mut kept, mut start] = [(); 3].map(|()| Vec::new());
+        if let Some(repair) = &mut self.repair {
+            for (store, items) in [(&mut repair.keys, &mut keys), (&mut repair.kept, &mut kept)] {
+                if let Some(saved) = store.save(self.budget_bytes / LISTED_PART, &mut self.chunks)? {
+                    encode_value(&saved, items.push_mut(Vec::new()))?;
+                }
+            }
+            repair
+                .start_ms
+                .iter()
+                .try_for_each(|start_ms| encode_value(start_ms, start.push_mut(Vec::new())))?;
         }
-        // A task that stops waits for its requests.
+        // A task that stops waits for its requests. Until the restored changes are written, only they name the suspects.
         let sends =
-            |store: &Store| store.table.needs_repair && store.cuts().next().is_some() && !after.stops();
-        let sending = Vec::from_iter(self.stores.iter().any(sends).then(Vec::new));
+            self.stores.iter().any(|store| store.table.needs_repair) && self.has_cuts() && !after.stops()
+                || self.repair.as_ref().is_some_and(|repair| matches!(repair.phase, Phase::Restored));
+        let sending = Vec::from_iter(sends.then(Vec::new));
         self.chunks.freeze();
         let wait_ms = match self.cut {
             Cut::Whole => REQUEST_AGAIN_MS,
@@ -187,8 +212,14 @@ impl Held {
         };
         (self.request_ms, self.has_requested) = (self.task.now_ms() + wait_ms.max(self.patience_ms()), false);
         let Some(state) = &self.state else { return Ok(()) };
-        let lists = [(LIST, items), (KEPT, kept), (SENDING, sending)];
+        let lists =
+            [(LIST, items), (SUSPECTS, keys), (KEPT, kept), (REPAIR_START, start), (SENDING, sending)];
         lists.into_iter().try_for_each(|(name, items)| state.set_list(name, ListMode::Union, "", items))
+    }
+
+    /// Whether changes may go to the sink before the next barrier.
+    pub fn has_cuts(&self) -> bool {
+        self.stores.iter().any(|store| store.cuts().next().is_some())
     }
 
     fn patience_ms(&self) -> i64 {

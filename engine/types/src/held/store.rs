@@ -137,6 +137,11 @@ impl Store {
         Ok(())
     }
 
+    /// Whether the table was declared as it is now.
+    pub fn is_like(&self, saved: &Saved) -> bool {
+        saved.chunks.iter().all(|chunk| self.format.is_of(chunk))
+    }
+
     /// Visits what was restored, oldest first, for as long as `visit` returns true.
     pub fn each_restored(
         &self,

@@ -13,7 +13,7 @@ use flott_dataflow::context::{OperatorContext, Settings, TaskContext};
 use flott_dataflow::cut::Cut;
 use flott_dataflow::element::Barrier;
 use flott_dataflow::harness::memory::{MemoryKind, MemorySnapshot, MemoryState};
-use flott_dataflow::snapshot::Snapshots;
+use flott_dataflow::snapshot::{AfterBarrier, Snapshots};
 use flott_schema::key_group::key_group_of;
 
 use super::chunk::Format;
@@ -71,9 +71,13 @@ impl Task {
     }
 
     fn snapshot(&mut self, checkpoint: u64, cut: Cut) -> MemorySnapshot {
+        self.snapshot_before(AfterBarrier::GoOn, checkpoint, cut)
+    }
+
+    fn snapshot_before(&mut self, after: AfterBarrier, checkpoint: u64, cut: Cut) -> MemorySnapshot {
         self.state.begin(checkpoint);
         self.context.snapshots.set_cut(cut);
-        self.held.snapshot(&Barrier::of_checkpoint(checkpoint)).unwrap();
+        self.held.snapshot(&Barrier { after, ..Barrier::of_checkpoint(checkpoint) }).unwrap();
         self.state.snapshot(checkpoint).unwrap()
     }
 
@@ -248,15 +252,22 @@ fn what_a_killed_task_sends_late_is_repaired() {
             let rows = random.rows();
             tasks.iter_mut().for_each(|task| task.push_own(&batch(&rows)));
             wanted.extend(rows);
+            // The job is rescaled, or fails inside a transaction. Either may come before it has written anything.
+            if checkpoint == 11 + seed % 5 {
+                let (after, cut) = [(AfterBarrier::Suspend, Cut::Whole), (AfterBarrier::GoOn, Cut::Partial)]
+                    [seed as usize % 2];
+                let parts =
+                    Vec::from_iter(tasks.iter_mut().map(|task| task.snapshot_before(after, checkpoint, cut)));
+                tasks = start(&parts, (1 + random.below(3) as u32).min(groups));
+                continue;
+            }
             let parts = Vec::from_iter(tasks.iter_mut().map(|task| task.snapshot(checkpoint, Cut::Whole)));
             tasks.iter_mut().for_each(|task| task.held.completed(checkpoint));
             let sent =
                 Changes::from_iter(tasks.iter_mut().flat_map(|task| task.write(checkpoint as i64 * 1000)));
-            // After one failure, any key of the request may change. After a second, those that have changed are covered.
             if checkpoint == 10 || checkpoint == 20 && seed % 4 == 0 {
                 tasks = start(&parts, (1 + random.below(3) as u32).min(groups));
-                late.iter_mut().for_each(|old| old.retain(|key, change| sink.get(key) != Some(change)));
-                late.push(sent);
+                late.insert(0, sent);
             } else {
                 sink.extend(sent);
                 assert_eq!(sink, wanted, "seed {seed}: a repeat has outdated rows");
@@ -265,7 +276,11 @@ fn what_a_killed_task_sends_late_is_repaired() {
         sink.extend(late.into_iter().flatten());
         overwritten += usize::from(sink != wanted);
         for task in &mut tasks {
-            sink.extend(task.write(700_000));
+            // The end of the input brings the last repeat forward.
+            if seed % 3 == 1 {
+                task.held.release_all();
+            }
+            sink.extend(task.write(if seed % 3 == 1 { 30_000 } else { 700_000 }));
             assert!(task.write(i64::MAX / 2).is_empty());
             let parts = task.snapshot(100, Cut::Whole);
             assert_eq!(parts.row_count("held-chunks.1"), 0, "seed {seed}");
@@ -296,6 +311,33 @@ fn a_key_with_one_change_is_not_repeated() {
     assert!((0..9).all(|second| idle.write(second * 1000).is_empty()), "a table that needs no repair");
     let repeats = Vec::from_iter((0..2000).flat_map(|second| task.write(second * 1000)));
     assert_eq!(repeats, vec![("a".to_string(), Some(2)); 6]);
+}
+
+#[test]
+fn restarts_without_new_suspects_do_not_prolong_a_repair() {
+    let (table, kind) =
+        (HeldTable { needs_repair: true, ..table() }, MemoryKind::Fetching { budget_bytes: 1 << 20 });
+    let mut task = Task::start(table.clone(), &[], kind, [0, 1, 1]);
+    task.push_own(&batch(&[("a".into(), Some(1))]));
+    let mut task = Task::start(table.clone(), &[task.snapshot(1, Cut::Whole)], kind, [0, 1, 1]);
+    task.push_own(&batch(&[("a".into(), Some(2))]));
+    task.snapshot(2, Cut::Whole);
+    task.held.completed(2);
+    task.write(0);
+    let wider = [table.columns.clone(), vec![Column::new("new", Type::Int)]].concat();
+    let mut edited = Task::start(
+        HeldTable { columns: wider, ..table.clone() },
+        &[task.snapshot(3, Cut::Whole)],
+        kind,
+        [0, 1, 1],
+    );
+    assert!((0..9).all(|second| edited.write(second * 1000).is_empty()), "the kept row lacks a column");
+    let repeats = |minute: i64| {
+        let part = task.snapshot_before(AfterBarrier::Suspend, 4, Cut::Whole);
+        task = Task::start(table.clone(), &[part], kind, [0, 1, 1]);
+        (0..2).map(|_| task.write(minute * 60_000).len()).sum::<usize>()
+    };
+    assert_eq!([5, 9, 11, 15].map(repeats), [1, 1, 1, 0]);
 }
 
 #[test]
