@@ -74,6 +74,33 @@ fn a_mysql_copy_obeys_unique_indexes_and_foreign_keys() {
 }
 
 #[test]
+fn referenced_rows_hand_a_unique_foreign_key_on() {
+    let Some((source, target)) = Product::Postgres.database().zip(Product::Postgres.database()) else {
+        return;
+    };
+    for db in [&source, &target] {
+        db.run(
+            "CREATE TABLE desks (id INT PRIMARY KEY); INSERT INTO desks SELECT generate_series(1, 21);
+             CREATE TABLE staff (id INT PRIMARY KEY, desk INT NOT NULL UNIQUE REFERENCES desks);
+             CREATE TABLE badges (owner INT REFERENCES staff)",
+        );
+    }
+    log_old_rows(&source, &["staff"]);
+    source.run("INSERT INTO staff SELECT id, id FROM desks WHERE id <= 20");
+    let columns = "id INT PRIMARY KEY NOT ENFORCED, desk INT";
+    let mut script = Script::start(&format!(
+        "CREATE TABLE staff ({columns}) WITH ({}); CREATE TABLE mirror ({columns}) WITH ({}); INSERT INTO mirror SELECT * FROM staff",
+        source.cdc("staff"),
+        target.jdbc("staff")
+    ));
+    let moved = || target.value("SELECT COUNT(*) || ' ' || COALESCE(SUM(desk - id), 0) FROM staff");
+    script.eventually(|_| moved(), "20 0");
+    let moves = (1..=20).rev().map(|id| format!("UPDATE staff SET desk = desk + 1 WHERE id = {id};"));
+    source.run(&format!("BEGIN; {} COMMIT", String::from_iter(moves)));
+    script.eventually(|_| moved(), "20 20");
+}
+
+#[test]
 fn a_key_that_ignores_case_follows_its_spelling() {
     let collation =
         "CREATE COLLATION folded (provider = icu, locale = 'und-u-ks-level2', deterministic = false);";

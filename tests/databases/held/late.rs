@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use flott_connector_kit::{Proxy, Server};
 
-use super::{create_tables, result};
+use super::{create_tables, keeping, result};
 use crate::cluster_support::{Cluster, kill};
 use crate::process::run;
 use crate::servers::sql::{Script, eventually};
 use crate::servers::{database, kafka, mongodb, redis, search};
+
+const PATIENCE: Duration = Duration::from_secs(90);
 
 fn signal(process: i32, signal: i32) {
     // SAFETY: touches no memory. The pid belongs to this test's own cluster.
@@ -111,32 +113,40 @@ enum Writer {
     Killed,
     /// It loses its connection, and sends the request again.
     CutOff,
+    /// Its successor is killed too, and restored with more tasks.
+    KilledTwice,
 }
 
 /// The request for `value-2` arrives after `value-3` has been written. `options` reach the server through the proxy.
 fn overtake(proxy: &Proxy, options: &str, writer: Writer, stored: impl Fn() -> String) {
-    const PATIENCE: Duration = Duration::from_secs(90);
     let input = tempfile::tempdir().unwrap();
     let add = |value: &str| {
         std::fs::write(input.path().join(".new"), format!("{value}\n")).unwrap();
         std::fs::rename(input.path().join(".new"), input.path().join(value)).unwrap();
     };
     let shows = |script: &mut Script, value: &str| script.eventually(|_| stored().contains(value), true);
-    let mut script = Script::start(&format!(
+    let job = format!(
         "CREATE TABLE words (v STRING) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv',
            'source.monitor-interval' = '100 ms');
          CREATE TABLE largest (k STRING PRIMARY KEY NOT ENFORCED, v STRING) WITH ({options});
          INSERT INTO largest SELECT 'k', MAX(v) FROM words",
         input.path().display()
-    ));
+    );
+    let mut script = Script::start(&job);
     add("value-1");
     shows(&mut script, "value-1");
     let intercepted = proxy.intercept(b"value-2");
     add("value-2");
     let late = intercepted.recv_timeout(PATIENCE).expect("the sink sends its change");
     match writer {
-        Writer::Killed => script.restore(),
+        Writer::Killed | Writer::KilledTwice => script.restore(),
         Writer::CutOff => late.hang_up(),
+    }
+    if matches!(writer, Writer::KilledTwice) {
+        shows(&mut script, "value-2");
+        // This checkpoint no longer holds that change.
+        script.wait_for_checkpoint();
+        script.restore_as(&format!("SET 'parallelism.default' = '3'; {job}"));
     }
     add("value-3");
     shows(&mut script, "value-3");
@@ -146,7 +156,7 @@ fn overtake(proxy: &Proxy, options: &str, writer: Writer, stored: impl Fn() -> S
 
 #[test]
 fn a_late_request_to_a_search_index_is_repaired() {
-    for writer in [Writer::Killed, Writer::CutOff] {
+    for writer in [Writer::KilledTwice, Writer::CutOff] {
         let Some(index) = search::index() else { return };
         let proxy = Proxy::to(index.address);
         let stored = || index.try_request("GET", &format!("/{}/_doc/k", index.name), "").1.to_string();
@@ -177,4 +187,29 @@ fn a_late_request_to_kafka_is_repaired() {
     let last =
         || kafka.stored(&topic, "read_uncommitted").pop().and_then(|last| last.value).unwrap_or_default();
     overtake(&detour.open(), &options, Writer::Killed, last);
+}
+
+#[test]
+fn a_restored_job_waits_for_the_late_commit_of_its_predecessor() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    let proxy = Proxy::to(db.address);
+    let job = keeping(&db, "SELECT id, v FROM t");
+    let detour = db.through(proxy.address());
+    let in_plain_text = detour.jdbc("result").replace(&detour.url(), &(detour.url() + "?sslmode=disable"));
+    let mut script = Script::start(&job.replace(&db.jdbc("result"), &in_plain_text));
+    db.run("INSERT INTO t VALUES (1, 1, 1)");
+    script.eventually(|_| result(&db), ["1|1"]);
+    let intercepted = proxy.intercept(b"COMMIT\0");
+    db.run("INSERT INTO t VALUES (2, 2, 2)");
+    let late = intercepted.recv_timeout(PATIENCE).expect("the sink commits");
+    script.kill();
+    // A delete does not wait for a row that is not committed.
+    db.run("DELETE FROM t WHERE id = 2; UPDATE t SET v = 10");
+    script.restore_as(&job);
+    let waiting = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'
+        AND query LIKE '%flott_checkpoints%'";
+    script.eventually(|_| db.value(waiting), "1");
+    late.deliver(PATIENCE);
+    script.eventually(|_| result(&db), ["1|10"]);
 }

@@ -95,6 +95,16 @@ impl Marker {
         Ok(marker)
     }
 
+    /// Waits for the open transaction of another sink, whose `COMMIT` may be on its way. That sink may go on.
+    pub fn wait_for(&self, connection: &mut dyn Connection, sink: u128) -> Result<()> {
+        if sink == self.attempt.sink {
+            return Ok(());
+        }
+        connection
+            .execute(&format!("UPDATE {} SET commits = commits + 1 WHERE sink = '{sink:032x}'", self.name))
+            .map(drop)
+    }
+
     fn insert(&self, connection: &mut dyn Connection, checkpoint: u64) -> Result<u64> {
         let (Attempt { job, sink, id }, name) = (self.attempt, &self.name);
         connection.execute(&format!(

@@ -49,6 +49,11 @@ impl Write for TableWrite {
         }
     }
 
+    /// Key by key, the marker reaches only the task with the same number in the same job.
+    fn needs_repair(&self) -> bool {
+        true
+    }
+
     fn joint(&self) -> Option<JointWrite> {
         let (group, member) = (self.table.login.clone(), Arc::new(self.clone()));
         Some(JointWrite { group, member, build: super::atomic::build })

@@ -7,11 +7,13 @@ use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Instant;
 
+use flott_connector_base::write::fence::task_id;
 use flott_dataflow::batch::DataBatch;
+use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::element::{Barrier, Signal};
-use flott_dataflow::snapshot::CheckpointListener;
+use flott_dataflow::snapshot::{CheckpointListener, ListMode};
 use flott_dataflow::stage::Flow;
 use flott_schema::{Error, Result};
 use flott_types::held::{Cursor, Held, HeldTable, JointInput};
@@ -23,6 +25,8 @@ use crate::write::options::TableWrite;
 /// While a transaction runs, the task takes so much input, and half of what the transaction has written. Barriers then
 /// keep moving, and the next transaction is no larger.
 const CREDIT_BYTES: usize = 16 << 20;
+/// The list in snapshots. While changes are due, its item names the marker under which they may be committed.
+const MARKER: &str = "jdbc-marker.1";
 /// The vertex's name lists no more tables.
 const NAMED_MAX: usize = 8;
 
@@ -34,7 +38,9 @@ pub fn build(inputs: Vec<JointInput>, uid: &str, others: Vec<String>) -> Result<
         return Err(Error::internal("a group of 'jdbc' has no sink, or a foreign one"));
     };
     writes.iter().try_for_each(|write| write.on_bad_row.check())?;
-    let tables = Vec::from_iter(inputs.into_iter().map(|input| input.table));
+    // The marker keeps late requests out.
+    let tables =
+        Vec::from_iter(inputs.into_iter().map(|input| HeldTable { needs_repair: false, ..input.table }));
     let mut names = Vec::from_iter(tables.iter().take(NAMED_MAX).map(|table| &*table.name)).join(", ");
     if tables.len() > NAMED_MAX {
         names += &format!(" and {} more", tables.len() - NAMED_MAX);
@@ -68,6 +74,8 @@ struct Core {
     ctx: OperatorContext,
     members: Arc<Members>,
     held: Held,
+    /// The marker of the job that took the restored snapshot.
+    predecessor: Option<u128>,
     /// Set by the first poll: an operator is also opened only to list its state.
     link: Option<Arc<Link>>,
     is_connected: bool,
@@ -87,7 +95,10 @@ impl Core {
             Some(link) => link.clone(),
             None => {
                 let link = self.link.insert(Arc::default()).clone();
-                session::spawn(Plan::new(&self.ctx, self.members.writes.clone()), link.clone())?;
+                session::spawn(
+                    Plan::new(&self.ctx, self.members.writes.clone(), self.predecessor),
+                    link.clone(),
+                )?;
                 link
             }
         };
@@ -189,10 +200,13 @@ impl Committing {
 
 impl ColumnarOperator for Committing {
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
+        let restored = ctx.state.as_ref().map(|state| state.list(MARKER)).transpose()?.unwrap_or_default();
+        let predecessor = restored.first().map(|item| decode_value(item)).transpose()?;
         let core = self.core.insert(Rc::new(RefCell::new(Core {
             ctx: ctx.clone(),
             members: self.members.clone(),
             held: Held::open(ctx, &self.members.tables, &self.members.others)?,
+            predecessor: predecessor.map(u128::from_be_bytes),
             link: None,
             is_connected: false,
             cursor: Cursor::default(),
@@ -215,7 +229,12 @@ impl ColumnarOperator for Committing {
     }
 
     fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {
-        self.core()?.held.snapshot(barrier)
+        let (core, mut items) = (&mut *self.core()?, Vec::new());
+        core.held.snapshot(barrier)?;
+        if core.held.has_cuts() {
+            encode_value(&task_id(&self.ctx).to_be_bytes(), items.push_mut(Vec::new()))?;
+        }
+        self.ctx.state.as_ref().map_or(Ok(()), |state| state.set_list(MARKER, ListMode::Union, "", items))
     }
 
     fn signal(&mut self, signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {

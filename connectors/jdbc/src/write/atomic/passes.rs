@@ -2,7 +2,8 @@
 //!
 //! The usual way is deletes, upserts from parents to children, and then the deletes of parents. If the server refuses
 //! that, the transaction is repeated *carefully*: rows first give up their unique values, references that point forward
-//! are written last, and a request that is still refused is halved down to its bad rows.
+//! are written last, and a request that is still refused is halved down to single rows. Those are tried again
+//! after the others, which may have freed a value for them. Rows that are refused even then are bad.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -11,12 +12,18 @@ use arrow_array::new_null_array;
 use flott_connector_base::write::reject;
 use flott_connectors::bad_record::BadRecords;
 use flott_dataflow::columnar::ChangeBatch;
-use flott_schema::{ErrorKind, Result};
+use flott_schema::{Error, ErrorKind, Result};
 
 use super::link::{Link, Work};
 use super::order::{Member, Release};
 use crate::driver::Connection;
 use crate::write::options::TableWrite;
+
+/// Of the refused rows of a table that are tried again. A chain of them in random order takes a quarter of its square in tries.
+const POSTPONED_MAX: usize = 1000;
+
+/// A row that the server has refused: the number of its batch, its position there, and the row alone.
+struct Refusal(usize, u32, ChangeBatch, Error);
 
 /// What the attempts at one cut have learned.
 #[derive(Default)]
@@ -124,6 +131,7 @@ impl Passes<'_> {
         if matches!(which, Rows::Deletes) && !share.has_deletes {
             return Ok(());
         }
+        let mut refusals = Vec::new();
         self.link.each(at, share, |number, rows| {
             let (deletes, upserts) = member.table.in_order(rows)?;
             let mut positions = if matches!(which, Rows::Deletes) { deletes } else { upserts };
@@ -134,36 +142,62 @@ impl Passes<'_> {
                     send(self.connection, member, statement, rows, positions)?;
                     continue;
                 }
-                self.connection.execute("SAVEPOINT flott")?;
-                match send(self.connection, member, statement, rows, positions) {
-                    Err(error) if error.kind() == ErrorKind::BadInput => {
-                        self.connection.execute("ROLLBACK TO SAVEPOINT flott")?;
-                        match positions {
-                            &[row] if is_final => {
-                                let (table, bad_rows) = (&write.table, &mut self.bad_rows[at]);
-                                reject(
-                                    &table.describe(),
-                                    &table.columns,
-                                    &rows.take(vec![row])?,
-                                    &error,
-                                    bad_rows,
-                                )?;
-                                self.lessons.skipped.insert((at, number, row));
-                            }
-                            [_] => {}
-                            _ => {
-                                let (first, second) = positions.split_at(positions.len() / 2);
-                                unsent.extend([second, first]);
-                            }
-                        }
+                match (attempt(self.connection, member, statement, rows, positions)?, positions) {
+                    (Some(error), &[row]) if is_final => {
+                        refusals.push(Refusal(number, row, rows.take(vec![row])?, error))
                     }
-                    sent => sent?,
+                    (None, _) | (_, [_]) => {}
+                    (Some(_), _) => {
+                        let (first, second) = positions.split_at(positions.len() / 2);
+                        unsent.extend([second, first]);
+                    }
                 }
-                self.connection.execute("RELEASE SAVEPOINT flott")?;
+                if refusals.len() > if member.is_constrained { POSTPONED_MAX } else { 0 } {
+                    self.settle(at, statement, std::mem::take(&mut refusals))?;
+                }
             }
             Ok(())
-        })
+        })?;
+        self.settle(at, statement, refusals)
     }
+
+    /// Tries rows again while that gets any through, and sets the rest aside.
+    fn settle(&mut self, at: usize, statement: Statement<'_>, mut refusals: Vec<Refusal>) -> Result<()> {
+        let (member, table) = (&self.members[at], &self.writes[at].table);
+        let mut before = if member.is_constrained { usize::MAX } else { 0 };
+        while refusals.len() < before {
+            self.link.stop.check()?;
+            before = refusals.len();
+            // Each round goes the other way, so a chain in the order of the keys needs only one.
+            for refusal in std::mem::take(&mut refusals).into_iter().rev() {
+                let error = attempt(self.connection, member, statement, &refusal.2, &[0])?;
+                refusals.extend(error.map(|error| Refusal(refusal.0, refusal.1, refusal.2, error)));
+            }
+        }
+        for Refusal(number, row, alone, error) in refusals {
+            reject(&table.describe(), &table.columns, &alone, &error, &mut self.bad_rows[at])?;
+            self.lessons.skipped.insert((at, number, row));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the server's refusal, after which the transaction goes on.
+fn attempt(
+    connection: &mut dyn Connection,
+    member: &Member,
+    statement: Statement<'_>,
+    rows: &ChangeBatch,
+    positions: &[u32],
+) -> Result<Option<Error>> {
+    connection.execute("SAVEPOINT flott")?;
+    let refusal = match send(connection, member, statement, rows, positions) {
+        Err(error) if error.kind() == ErrorKind::BadInput => {
+            connection.execute("ROLLBACK TO SAVEPOINT flott").map(|_| Some(error))
+        }
+        sent => sent.map(|()| None),
+    }?;
+    connection.execute("RELEASE SAVEPOINT flott").map(|_| refusal)
 }
 
 fn send(

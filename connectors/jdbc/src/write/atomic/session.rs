@@ -22,12 +22,13 @@ pub struct Plan {
     /// At least one. All have the same login.
     writes: Vec<TableWrite>,
     attempt: Attempt,
+    predecessor: Option<u128>,
     metrics: Arc<OperatorMetrics>,
 }
 
 impl Plan {
-    pub fn new(ctx: &OperatorContext, writes: Vec<TableWrite>) -> Self {
-        Plan { writes, attempt: Attempt::of(ctx), metrics: ctx.metrics.clone() }
+    pub fn new(ctx: &OperatorContext, writes: Vec<TableWrite>, predecessor: Option<u128>) -> Self {
+        Plan { writes, attempt: Attempt::of(ctx), predecessor, metrics: ctx.metrics.clone() }
     }
 }
 
@@ -53,7 +54,11 @@ fn run(plan: &Plan, link: &Link) -> Result<()> {
         let mut session = Session::open(&plan.writes)?;
         let (schema, table) = (&session.members[0].table.relation.schema, plan.writes[0].table.describe());
         await_lease(&link.stop)?;
-        Marker::claim(&mut *session.connection, schema, &table, plan.attempt).map(|marker| (session, marker))
+        let marker = Marker::claim(&mut *session.connection, schema, &table, plan.attempt)?;
+        if let Some((marker, other)) = marker.as_ref().zip(plan.predecessor) {
+            marker.wait_for(&mut *session.connection, other)?;
+        }
+        Ok((session, marker))
     })?;
     // The delete of one statement must not come at a later cut than the upsert of another.
     let is_shared = |one: &Member| {
@@ -117,8 +122,8 @@ impl Session {
                 .write(&self.order)?;
             bad_rows.iter_mut().try_for_each(BadRecords::flush)?;
             link.stop.check()?;
-            // Waiting here would keep the rows locked for the successor.
-            let is_done = is_done && (marker.is_some() || !lease::has_lapsed());
+            // A job that restores this one's snapshot has another marker. Waiting here would keep the rows locked for it.
+            let is_done = is_done && !lease::has_lapsed();
             connection.execute(if is_done { "COMMIT" } else { "ROLLBACK" }).map(|_| is_done)
         };
         match write() {
