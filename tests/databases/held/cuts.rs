@@ -145,6 +145,25 @@ fn a_division_in_the_condition_of_an_outer_join_fails_only_at_a_commit() {
 }
 
 #[test]
+fn a_division_in_the_condition_of_a_lookup_join_fails_only_at_a_commit() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("INSERT INTO u VALUES (1, 0, 100); INSERT INTO t VALUES (1, 1, 1)");
+    let query = "SELECT t.id, t.v FROM (SELECT *, PROCTIME() AS now FROM t) t
+        JOIN limits FOR SYSTEM_TIME AS OF t.now AS l ON t.g = l.id AND l.v / t.v > 1";
+    let mut script = Script::start(&format!(
+        "SET 'table.exec.batch-size' = '1'; CREATE TABLE limits (id BIGINT PRIMARY KEY NOT ENFORCED, v BIGINT) WITH ({}); {}",
+        db.jdbc("u"),
+        keeping(&db, query)
+    ));
+    script.eventually(|_| result(&db), ["1|1"]);
+    db.run("BEGIN; UPDATE t SET v = 0; UPDATE t SET v = 5; COMMIT");
+    script.eventually(|_| result(&db), ["1|5"]);
+    db.run("UPDATE t SET v = 0");
+    assert!(script.wait().failed_with(1).contains("by zero"));
+}
+
+#[test]
 fn a_null_key_fails_only_at_a_commit() {
     passing(
         "SELECT u.g, SUM(t.v) FROM t LEFT JOIN u ON t.g = u.id GROUP BY u.g",

@@ -94,17 +94,10 @@ impl Lowering<'_> {
             });
         }
         let positions = lay_out(&rel.inputs, &rest, needed, &mut layouts);
-        // A calc can wait to see whether an error passes.
-        let is_plain = method == Method::Regular && outer == [false; 2] && rel.updates && !rel.is_batch;
-        let failing =
-            rest.iter().position(may_fail_in_passing).filter(|_| is_plain && self.settings.guards_changes());
-        // It can also send a pair to the dead-letter table.
-        let is_inner = matches!(method, Method::Regular | Method::Interval(_)) && outer == [false; 2];
-        let sending = rest
-            .iter()
-            .position(Expr::can_fail)
-            .filter(|_| is_inner && self.settings.dead_letter_table.is_some());
-        let (rest, later) = rest.split_at(sending.or(failing).unwrap_or(rest.len()));
+        let is_inner = outer == [false; 2];
+        let may_wait = is_inner && matches!(method, Method::Regular | Method::Lookup);
+        let may_send = may_wait || is_inner && matches!(method, Method::Interval(_));
+        let (rest, later) = self.split_failing(rel, &rest, may_wait, may_send);
         let input = |side: usize| -> Result<Node> {
             // Without chaining a prefilter adds an edge, and unaligned checkpoints identify edges by number.
             let may_drop = !outer[side] && !self.settings.without_rules && !self.settings.without_chaining;
@@ -217,10 +210,28 @@ impl Lowering<'_> {
             ttl: rel.ttl_ms,
             ..Node::new(kind, detail, step, inputs)
         };
-        let columns = needed
-            .iter()
-            .map(|at| Expr::column(positions[*at], node.types[positions[*at]].clone()))
-            .collect();
-        Ok(node.calc(later.iter().map(|one| one.remap(|at| positions[at])).collect(), columns))
+        Ok(tested(node, later, needed, &positions))
     }
+
+    /// A join's own conditions, and those for a calc behind it. That can wait to see whether an error passes, or can send the
+    /// pair to the dead-letter table.
+    pub(super) fn split_failing<'a>(
+        &self,
+        rel: &Rel,
+        on: &'a [Expr],
+        may_wait: bool,
+        may_send: bool,
+    ) -> (&'a [Expr], &'a [Expr]) {
+        let waits = may_wait && rel.updates && !rel.is_batch && self.settings.guards_changes();
+        let sends = may_send && self.settings.dead_letter_table.is_some();
+        let is_later = |one: &Expr| sends && one.can_fail() || waits && may_fail_in_passing(one);
+        on.split_at(on.iter().position(is_later).unwrap_or(on.len()))
+    }
+}
+
+/// The needed columns of the pairs that pass the `later` conditions. `positions` has the place of each column in a pair.
+pub(super) fn tested(join: Node, later: &[Expr], needed: &[usize], positions: &[usize]) -> Node {
+    let columns =
+        needed.iter().map(|at| Expr::column(positions[*at], join.types[positions[*at]].clone())).collect();
+    join.calc(later.iter().map(|one| one.remap(|at| positions[at])).collect(), columns)
 }

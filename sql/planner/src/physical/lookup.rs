@@ -8,6 +8,7 @@ use flott_table::join::Shape;
 use flott_types::Type;
 
 use super::drift::Varies;
+use super::join::tested;
 use super::keys::Key;
 use super::lower::Lowering;
 use super::node::{Node, Step, joined_names};
@@ -144,7 +145,8 @@ impl Lowering<'_> {
             left.pin();
         }
         let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);
-        let condition = all_of(&search.rest).map(|all| all.remap(|at| positions[at]));
+        let (rest, later) = self.split_failing(rel, &search.rest, !is_outer, !is_outer);
+        let condition = all_of(rest).map(|all| all.remap(|at| positions[at]));
         let equalities = left.names.iter().zip(key_names).map(|(value, key)| format!("{value} = {key}"));
         let on: Vec<String> = equalities.chain(condition.as_ref().map(|all| all.show(&names))).collect();
         let detail = format!(
@@ -171,7 +173,7 @@ impl Lowering<'_> {
         let step = Step::KeyLookup(table.clone(), join);
         let node = Node::new("LookupJoin", detail, step, vec![left]);
         let node = Node { names, types: types.concat(), keys: unique, drift, remembers, ..node };
-        Ok(Some(node.select(needed.iter().map(|at| positions[*at]))))
+        Ok(Some(tested(node, later, needed, &positions)))
     }
 
     /// The step of a join with a table that is loaded once. `right` reads it, and is added to `detail`.

@@ -5,7 +5,7 @@ use flott_schema::{Error, Result};
 use flott_syntax::located;
 use flott_table::join::{Shape, TemporalJoin};
 
-use super::join::{lay_out, show_condition};
+use super::join::{lay_out, show_condition, tested};
 use super::keys::{Key, injected_column};
 use super::lower::Lowering;
 use super::node::{Node, State, Step, joined_names};
@@ -64,13 +64,14 @@ impl Lowering<'_> {
         let mut layouts = [0, 1].map(|side| Vec::from_iter(keys.iter().map(|key| key.sides[side].clone())));
         let times = [0, 1].map(|side| intern(&mut layouts[side], rel.inputs[side].column(join.times[side])));
         let positions = lay_out(&rel.inputs, &rest, needed, &mut layouts);
+        let (rest, later) = self.split_failing(rel, &rest, !join.is_outer, !join.is_outer);
         let left = self.input(&rel.inputs[0], &layouts[0])?;
         let right = match join.origin {
             Origin::Changes => self.changes(&rel.inputs[1], layouts[1].clone(), times[1])?,
             _ => self.input(&rel.inputs[1], &layouts[1])?,
         };
         let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);
-        let condition = all_of(&rest).map(|all| all.remap(|at| positions[at]));
+        let condition = all_of(rest).map(|all| all.remap(|at| positions[at]));
         let only_newer = join.origin == Origin::Deduplication { only_newer: true };
         let detail = format!(
             "type=[{}], on=[{}], time=[{}], versions=[{}{}]",
@@ -106,6 +107,6 @@ impl Lowering<'_> {
             ttl: if retracts[0] { rel.ttl_ms } else { [rel.ttl_ms[1]; 2] },
             ..Node::new("TemporalJoin", detail, step, vec![left, right])
         };
-        Ok(node.select(needed.iter().map(|at| positions[*at])))
+        Ok(tested(node, later, needed, &positions))
     }
 }
