@@ -9,6 +9,7 @@ use arrow_array::types::TimestampMillisecondType;
 use arrow_array::{Array, ArrayRef};
 
 use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::key::stable_hash;
 use flott_dataflow::time::WatermarkStrategy;
 use flott_expr::{Expr, Program};
 use flott_schema::config::parse_duration;
@@ -102,6 +103,8 @@ pub struct Sink {
     pub declared_key: Vec<usize>,
     /// Set for `INSERT OVERWRITE`, as [`Write::overwriting`] takes it.
     pub overwrites: Option<Vec<Option<ArrayRef>>>,
+    /// Equal for declarations of the same table and key in a store.
+    pub place: u64,
     /// For errors.
     pub span: Span,
 }
@@ -121,6 +124,7 @@ impl Sink {
         info.primary_key = write.key().unwrap_or(info.primary_key);
         let is_key_implied = info.primary_key != declared_key;
         Ok(Sink {
+            place: place_of(&info),
             info,
             write,
             not_null: Vec::new(),
@@ -131,6 +135,33 @@ impl Sink {
             span,
         })
     }
+}
+
+/// Whether an option of a sink changes neither where its rows go nor what they look like.
+pub fn is_tuning(key: &str) -> bool {
+    const PREFIXES: [&str; 9] = [
+        "sink.buffer-flush.",
+        "sink.bulk-flush.",
+        "sink.batch-size",
+        "sink.flush-interval",
+        "sink.max-retries",
+        "sink.retry",
+        "sink.parallelism",
+        "scan.",
+        "lookup.",
+    ];
+    PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || key.ends_with("timeout")
+}
+
+fn place_of(info: &TableInfo) -> u64 {
+    let is_manner = |key: &str| {
+        is_tuning(key)
+            || ["sink.", "schema."].iter().any(|prefix| key.starts_with(prefix))
+            || ["username", "password"].contains(&key)
+    };
+    let mut key = Vec::from_iter(info.primary_key.iter().map(|at| &info.columns[*at].name));
+    key.sort();
+    stable_hash(&(key, Vec::from_iter(info.options.iter().filter(|(key, _)| !is_manner(key)))))
 }
 
 /// Where the rows of a query leave the plan.

@@ -34,6 +34,30 @@ fn a_row_stays_while_any_statement_has_it() {
 }
 
 #[test]
+fn a_table_that_is_declared_twice_is_one_table() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("INSERT INTO t VALUES (1, 0, 10), (2, 0, 20)");
+    let alias = format!(
+        "CREATE TABLE again (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ({}, 'sink.buffer-flush.max-rows' = '7');",
+        db.jdbc("result")
+    );
+    let mut script = Script::start(
+        &(alias + &as_set(&keeping(&db, "SELECT id, v FROM t; INSERT INTO again SELECT id, v FROM u"))),
+    );
+    script.eventually(|_| result(&db), ["1|10", "2|20"]);
+    for (change, rows) in [
+        ("INSERT INTO u VALUES (1, 1, 11), (3, 3, 33)", &["1|11", "2|20", "3|33"][..]),
+        ("DELETE FROM u", &["1|10", "2|20"]),
+        ("DELETE FROM t", &[]),
+    ] {
+        db.run(change);
+        script.eventually(|_| result(&db), rows);
+        script.restore();
+    }
+}
+
+#[test]
 fn waiting_changes_outlive_the_removal_of_another_statement() {
     let Some(db) = database::postgres() else { return };
     create_tables(&db);
@@ -109,5 +133,6 @@ fn statements_that_cannot_be_merged_are_warned_of() {
         )
     };
     assert_eq!(explain(""), (false, true));
-    assert_eq!(explain("/*+ OPTIONS('sink.buffer-flush.max-rows' = '7') */"), (true, false));
+    assert_eq!(explain("/*+ OPTIONS('sink.buffer-flush.max-rows' = '7') */"), (false, true));
+    assert_eq!(explain("/*+ OPTIONS('sink.wait-replicas' = '1') */"), (true, false));
 }

@@ -101,8 +101,7 @@ impl Plan {
         let (node, delivery) = (&self.nodes[at].0, sink.write.delivery());
         let follows_capture = || {
             let follow = self.follow_captures();
-            matches!(self.role(at, sink), Role::Carrier(all) if all.iter().any(|at| follow[*at]))
-                || follow[at]
+            matches!(self.role(at), Role::Carrier(all) if all.iter().any(|at| follow[*at])) || follow[at]
         };
         let wants_cuts = delivery.is_held() || delivery == Delivery::InTransactions && follows_capture();
         let may_hold = !self.settings.is_batch && (self.is_in_program || self.settings.has_snapshots);
@@ -120,7 +119,7 @@ impl Plan {
     pub(super) fn describe_delivery(&self, at: usize) -> Option<&'static str> {
         let node = &self.nodes[at].0;
         let Step::Sink(sink) = &node.step else { return None };
-        if let Role::Idle(carrier) = self.role(at, sink) {
+        if let Role::Idle(carrier) = self.role(at) {
             return self.describe_delivery(carrier);
         }
         match self.route(at, sink) {
@@ -156,7 +155,7 @@ impl Plan {
         let (node, uid) = (&self.nodes[at].0, &self.uids[at]);
         let name = |at: &usize| (*at, sink.info.columns[*at].name.clone());
         let check = NotNull(sink.not_null.iter().map(name).collect(), sink.info.name.clone());
-        let (route, role, env) = (self.route(at, sink), self.role(at, sink), rows.env());
+        let (route, role, env) = (self.route(at, sink), self.role(at), rows.env());
         let rows = &match self.sends_letters(at) && !check.0.is_empty() {
             true => self.without_nulls((at, sink), &check, rows, senders),
             false => rows.clone(),
@@ -175,7 +174,7 @@ impl Plan {
                 self.settings.zone,
             ))),
             // A repeat would undo what another sink has written since.
-            needs_repair: held().needs_repair && matches!(role, Role::Alone | Role::Carrier(_)),
+            needs_repair: held().needs_repair && self.is_only_writer(sink, &role),
             ..held()
         };
         let was_held = sink.write.delivery() == Delivery::AfterCheckpoint && !node.is_bounded;

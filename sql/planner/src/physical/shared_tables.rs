@@ -1,9 +1,9 @@
 //! Tables with a key that several statements fill. One statement's delete must not remove another's row.
 //!
 //! Their changes meet in one operator, and reach the table through the sink of one of them. The other sinks stay in the job
-//! without rows, since a snapshot may have state for them.
+//! without rows, since a snapshot may have state for them. Names whose declarations mean the same are one table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flott_dataflow::api::ChangeStream;
@@ -17,47 +17,86 @@ use flott_types::connector::{Changelog, Delivery};
 use super::node::{Node, Step};
 use super::plan::Plan;
 use super::remember::key_columns;
-use crate::table::Sink;
+use crate::table::{Sink, is_tuning};
 
 /// The sinks of one table, with their nodes.
 pub(super) type Statements<'a> = Vec<(usize, &'a Sink)>;
 
 /// What a sink is to the other sinks of its table.
 pub(super) enum Role {
+    /// It writes its own rows.
     Alone,
-    /// Each writes its own rows.
-    Rival,
     /// It writes the rows of all these nodes.
     Carrier(Vec<usize>),
     /// This node writes its rows.
     Idle(usize),
 }
 
-/// Whether the rows of one can take the place of another's.
-fn can_merge(statements: &Statements<'_>) -> bool {
+/// Equal for sinks whose rows can take each other's place.
+fn meaning(Sink { info, not_null, .. }: &Sink) -> impl PartialEq {
+    let options = Vec::from_iter(info.options.iter().filter(|(key, _)| !is_tuning(key)));
+    (&info.columns, &info.metadata, &info.primary_key, &info.partitioned_by, info.zone, not_null, options)
+}
+
+fn can_merge(statements: &[(usize, &Sink)]) -> bool {
     let first = statements[0].1;
-    !first.write.writes_parts_of_rows() && statements.iter().all(|(_, sink)| sink.info == first.info)
+    !first.write.writes_parts_of_rows()
+        && statements[1..].iter().all(|(_, sink)| meaning(sink) == meaning(first))
+}
+
+fn takes_upserts((_, Sink { write, .. }): &(usize, &Sink)) -> bool {
+    write.changelog() == Changelog::Upsert && write.delivery() != Delivery::Unstated
+}
+
+fn names<'a>(statements: &Statements<'a>) -> BTreeSet<&'a str> {
+    statements.iter().map(|(_, sink)| &*sink.info.name).collect()
+}
+
+fn least_name<'a>(statements: &Statements<'a>) -> &'a str {
+    names(statements).first().unwrap_or(&"")
 }
 
 impl Plan {
+    fn keyed_sinks(&self) -> impl Iterator<Item = (usize, &Sink)> {
+        self.nodes.iter().enumerate().filter_map(|(at, (node, _))| match &node.step {
+            Step::Sink(sink) if !sink.info.primary_key.is_empty() => Some((at, sink)),
+            _ => None,
+        })
+    }
+
+    /// The sinks with a key, by the table that they write.
+    fn keyed_tables(&self) -> Vec<Statements<'_>> {
+        let mut sinks = Vec::from_iter(self.keyed_sinks());
+        sinks.sort_by_key(|(_, sink)| &sink.info.name);
+        let (mut tables, mut at_place) = (Vec::<Statements<'_>>::new(), BTreeMap::<u64, Vec<usize>>::new());
+        for named in sinks.chunk_by(|one, other| one.1.info.name == other.1.info.name) {
+            let (first, others) = (named[0].1, at_place.entry(named[0].1.place).or_default());
+            let is_same =
+                |table: &&usize| can_merge(named) && meaning(tables[**table][0].1) == meaning(first);
+            if let Some(&table) = others.iter().find(is_same) {
+                tables[table].extend(named);
+                continue;
+            }
+            others.extend(can_merge(named).then_some(tables.len()));
+            tables.push(named.to_vec());
+        }
+        tables.iter_mut().for_each(|statements| statements.sort_by_key(|(at, _)| *at));
+        tables
+    }
+
+    fn deletes(&self, statements: &Statements<'_>) -> bool {
+        statements.iter().any(|(at, _)| self.nodes[*at].0.retracts())
+    }
+
     /// The tables that have several statements, of which one deletes.
     fn shared_tables(&self) -> impl Iterator<Item = Statements<'_>> {
-        let mut tables = BTreeMap::<&str, Statements<'_>>::new();
-        for (at, (node, _)) in self.nodes.iter().enumerate() {
-            if let Step::Sink(sink) = &node.step
-                && sink.write.changelog() == Changelog::Upsert
-                && sink.write.delivery() != Delivery::Unstated
-                && !sink.info.primary_key.is_empty()
-            {
-                tables.entry(&sink.info.name).or_default().push((at, sink));
-            }
-        }
-        let deletes = |(at, _): &(usize, &Sink)| self.nodes[*at].0.retracts();
-        tables.into_values().filter(move |statements| statements.len() > 1 && statements.iter().any(deletes))
+        let tables =
+            self.keyed_tables().into_iter().map(|all| Vec::from_iter(all.into_iter().filter(takes_upserts)));
+        tables.filter(|statements| statements.len() > 1 && self.deletes(statements))
     }
 
     pub(super) fn merged_tables(&self) -> Vec<Statements<'_>> {
-        self.shared_tables().filter(can_merge).collect()
+        self.shared_tables().filter(|statements| can_merge(statements)).collect()
     }
 
     /// For each table whose merge keeps endless input for ever, the warning.
@@ -67,7 +106,7 @@ impl Plan {
                 && self.nodes[all[0].0].0.ttl(&self.settings).of(0).is_none()
         };
         let warning = |all: Statements<'_>| {
-            let name = &all[0].1.info.name;
+            let name = least_name(&all);
             let text = format!(
                 "several statements write table '{name}', so the job keeps their rows forever, and its state can grow without end"
             );
@@ -77,11 +116,17 @@ impl Plan {
     }
 
     pub(super) fn unmerged_tables(&self) -> impl Iterator<Item = String> {
-        self.shared_tables().filter(|statements| !can_merge(statements)).map(|statements| {
+        let mut places = BTreeMap::<u64, Statements<'_>>::new();
+        self.keyed_sinks()
+            .filter(takes_upserts)
+            .for_each(|one| places.entry(one.1.place).or_default().push(one));
+        let aliased = places.into_values().filter(|all| names(all).len() > 1 && self.deletes(all));
+        let named = self.shared_tables().filter(|all| names(all).len() == 1);
+        named.chain(aliased).filter(|statements| !can_merge(statements)).map(|statements| {
             format!(
-                "several statements write table '{}' with different options or with parts of rows, so the delete of \
+                "several statements write table '{}' with different columns or options, or with parts of rows, so the delete of \
                  one also removes what another has written; to rule that out, write one INSERT",
-                statements[0].1.info.name
+                Vec::from_iter(names(&statements)).join("' alias '")
             )
         })
     }
@@ -97,12 +142,27 @@ impl Plan {
 
     /// With those of tables that are merged for the first time. A sink with one of the `former` uids may have waiting changes.
     pub(super) fn all_writers(&self, former: &[String]) -> BTreeMap<String, String> {
-        let mut writers = self.writers.clone();
-        writers.retain(|table, _| self.sink_names().any(|name| name == table));
-        for statements in self.merged_tables() {
-            let mut uids = statements.iter().map(|(at, _)| &self.uids[*at]);
-            let uid = uids.find(|uid| former.contains(uid)).unwrap_or(&self.uids[self.carrier(&statements)]);
-            writers.entry(statements[0].1.info.name.clone()).or_insert_with(|| uid.clone());
+        let merged = BTreeMap::from_iter(self.merged_tables().into_iter().map(|all| (least_name(&all), all)));
+        let (mut writers, mut taken) = (BTreeMap::new(), BTreeSet::new());
+        let owners =
+            BTreeMap::from_iter(self.keyed_sinks().map(|(at, sink)| (&self.uids[at], &*sink.info.name)));
+        for statements in self.keyed_tables() {
+            let names = names(&statements);
+            // Two names of one table may since have become two tables.
+            let is_free = |uid: &&String| owners.get(uid).is_none_or(|owner| names.contains(owner));
+            let known = names
+                .iter()
+                .filter_map(|name| self.writers.get(*name))
+                .filter(is_free)
+                .find(|uid| taken.insert(*uid));
+            let first = || {
+                let all = names.iter().find_map(|name| merged.get(name))?;
+                let mut uids = all.iter().map(|(at, _)| &self.uids[*at]);
+                Some(uids.find(|uid| former.contains(uid)).unwrap_or(&self.uids[self.carrier(all)]))
+            };
+            if let Some(uid) = known.or_else(first) {
+                writers.extend(names.iter().map(|name| (name.to_string(), uid.clone())));
+            }
         }
         writers
     }
@@ -110,11 +170,11 @@ impl Plan {
     /// The uid under which the changes of a sink wait. Merged changes belong to the table, and outlive any statement.
     pub(super) fn held_uid(&self, at: usize, sink: &Sink) -> &str {
         let Some(writer) = self.writers.get(&sink.info.name) else { return &self.uids[at] };
-        let is_of_table = |(node, _): &(Node, _)| matches!(&node.step, Step::Sink(other) if other.info.name == sink.info.name);
-        let heir = match self.role(at, sink) {
+        let is_of_table = |(node, _): &(Node, _)| matches!(&node.step, Step::Sink(other) if self.writers.get(&other.info.name) == Some(writer));
+        let heir = match self.role(at) {
             Role::Carrier(_) => at,
             Role::Idle(carrier) => carrier,
-            Role::Alone | Role::Rival => self.nodes.iter().position(is_of_table).unwrap_or(at),
+            Role::Alone => self.nodes.iter().position(is_of_table).unwrap_or(at),
         };
         match &self.uids[at] {
             _ if at == heir => writer,
@@ -123,18 +183,38 @@ impl Plan {
         }
     }
 
-    pub(super) fn role(&self, at: usize, sink: &Sink) -> Role {
+    pub(super) fn role(&self, at: usize) -> Role {
         match self.merged_tables().into_iter().find(|all| all.iter().any(|(other, _)| *other == at)) {
             Some(all) if self.carrier(&all) == at => Role::Carrier(all.iter().map(|(at, _)| *at).collect()),
             Some(all) => Role::Idle(self.carrier(&all)),
-            None if self.sink_names().filter(|name| *name == sink.info.name).count() > 1 => Role::Rival,
             None => Role::Alone,
         }
     }
 
+    /// Whether no other sink writes rows of its table.
+    pub(super) fn is_only_writer(&self, sink: &Sink, role: &Role) -> bool {
+        let writers = self
+            .keyed_sinks()
+            .filter(|(_, other)| other.info.name == sink.info.name || other.place == sink.place);
+        match role {
+            Role::Alone => writers.count() == 1,
+            Role::Carrier(all) => writers.count() == all.len(),
+            Role::Idle(_) => false,
+        }
+    }
+
+    /// The name that the table's first writer had, so that the state outlives a change of its other names.
+    fn name_in_state(&self, statements: &Statements<'_>) -> String {
+        let (names, mut writers) = (names(statements), self.all_writers(&[]));
+        let writer = writers.remove(least_name(statements)).unwrap_or_default();
+        let is_free = |name: &&str| names.contains(name) || self.sink_names().all(|other| other != *name);
+        let first = writer.rsplit_once('/').map(|(name, _)| name).filter(is_free);
+        first.unwrap_or(least_name(statements)).into()
+    }
+
     /// What the sink of each statement gets. `streams` has the rows of each node.
     pub(super) fn merge(&self, statements: &Statements<'_>, streams: &[ChangeStream]) -> Vec<ChangeStream> {
-        let (first, sink) = statements[0];
+        let ((first, sink), name) = (statements[0], least_name(statements));
         let (node, key) = (&self.nodes[first].0, sink.info.primary_key.clone());
         let columns = sink.info.columns.iter().chain(&sink.info.metadata);
         let columns = Vec::from_iter(columns.map(|column| format!("{} {}", column.name, column.ty)));
@@ -145,12 +225,10 @@ impl Plan {
             (Arc::new(Claims { key, types: node.types.clone(), ids }), node.ttl(&self.settings));
         let signature = Signature { layout: "Claims".into(), lineage: String::new(), accepts_change: true };
         let make = move |ctx: &_| Ok(Runner::new(ctx, spec.clone(), signature.clone()).expiring(ttl));
-        let merged = keyed[0].transform_with_all(
-            &Vec::from_iter(&keyed[1..]),
-            &format!("Claims: {}", sink.info.name),
-            make,
-        );
-        let merged = merged.uid(&format!("{}/Claims", sink.info.name)).inserted().keep_order(true);
+        let merged =
+            keyed[0].transform_with_all(&Vec::from_iter(&keyed[1..]), &format!("Claims: {name}"), make);
+        let merged =
+            merged.uid(&format!("{}/Claims", self.name_in_state(statements))).inserted().keep_order(true);
 
         let carrier = self.carrier(statements);
         let rows = |(at, _): &(usize, &Sink)| match carrier == *at {

@@ -47,6 +47,7 @@ impl Binder<'_> {
         let rel = rel.project(project);
         let columns = rel.fields.iter().map(|field| Column::new(&field.name, field.ty.clone())).collect();
         let sink = Sink {
+            place: flott_dataflow::key::stable_hash(&name),
             info: TableInfo { name, columns, primary_key: key, ..TableInfo::default() },
             write,
             not_null: Vec::new(),
