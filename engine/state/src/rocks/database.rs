@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use rocksdb::checkpoint::Checkpoint;
-use rocksdb::{DB, DBRawIterator, Options, SstFileWriter, WriteOptions};
+use rocksdb::{DB, DBRawIterator, Options, ReadOptions, SstFileWriter, WriteOptions};
 
 use flott_dataflow::snapshot::{ScanRange, WantedKey};
 use flott_schema::key_group::KeyGroupRange;
@@ -23,6 +23,8 @@ const COLUMN_FAMILY: &str = "default";
 const HEAD_BYTES: usize = 4;
 /// Lookup batch size: each hit pins a block in memory until it is read.
 const FOUND_AT_ONCE: usize = 256;
+/// Such a value has a block of its own, so caching that serves no other lookup.
+const LARGE_VALUE_BYTES: usize = 16 << 10;
 
 /// Keys before and after those of all rows.
 const OUTER_KEYS: [[u8; 1]; 2] = [[0], [0xff]];
@@ -35,6 +37,8 @@ pub(crate) struct Database {
     pub(super) expiry: Arc<Expiry>,
     directory: PathBuf,
     next_file: AtomicU64,
+    /// Whether the last lookup that found values found only large ones.
+    finds_large_values: AtomicBool,
 }
 
 /// Converts a RocksDB error.
@@ -88,7 +92,14 @@ impl Database {
     ) -> Result<Self> {
         let database = database.map_err(|error| refused(directory, &error))?;
         ending::wait_at_the_end();
-        Ok(Database { database, options, expiry, directory: directory.into(), next_file: AtomicU64::new(0) })
+        Ok(Database {
+            database,
+            options,
+            expiry,
+            directory: directory.into(),
+            next_file: AtomicU64::new(0),
+            finds_large_values: AtomicBool::new(false),
+        })
     }
 
     fn refused(&self, error: &rocksdb::Error) -> Error {
@@ -181,11 +192,17 @@ impl Database {
         let family = self.database.cf_handle(COLUMN_FAMILY).expect("the column family that was opened");
         let starts = std::iter::once(&0).chain(&ends);
         let wanted: Vec<&[u8]> = starts.zip(&ends).map(|(start, end)| &bytes[*start..*end]).collect();
-        let values = self.database.batched_multi_get_cf(family, wanted.iter().copied(), false);
+        let (mut options, mut least_bytes) = (ReadOptions::default(), usize::MAX);
+        options.fill_cache(!self.finds_large_values.load(Ordering::Relaxed));
+        let values = self.database.batched_multi_get_cf_opt(family, wanted.iter().copied(), false, &options);
         for (position, value) in positions.iter().zip(values) {
             if let Some(value) = value.map_err(|error| self.refused(&error))? {
+                least_bytes = least_bytes.min(value.len());
                 found(*position, &value)?;
             }
+        }
+        if least_bytes < usize::MAX {
+            self.finds_large_values.store(least_bytes >= LARGE_VALUE_BYTES, Ordering::Relaxed);
         }
         Ok(())
     }

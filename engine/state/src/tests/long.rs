@@ -74,6 +74,26 @@ fn the_blocks_of_deleted_files_leave_the_cache() {
     }
 }
 
+#[test]
+fn large_values_do_not_fill_the_cache() {
+    let folder = tempfile::tempdir().unwrap();
+    let tuning = Tuning::new(&crate::options::StateOptions::new(folder.path()));
+    let database = Database::open(folder.path(), tuning.options()).unwrap();
+    let (keys, value) = (Vec::from_iter((0..100u8).map(|key| [key])), vec![7; 64 << 10]);
+    let mut rows = keys.iter().map(|key| RowRef { key_group: 0, table: 0, key, value: Some(&value) });
+    database.write(|row| rows.try_for_each(row)).unwrap();
+    let mut bytes = 0;
+    for key in &keys {
+        let mut found = |_, value: &[u8]| {
+            bytes += value.len();
+            Ok(())
+        };
+        database.get(0, &[(0, key)], &[0], &mut found).unwrap();
+    }
+    assert_eq!(bytes, 100 * value.len());
+    assert!(tuning.cached_bytes() < bytes / 10, "{} bytes are cached", tuning.cached_bytes());
+}
+
 /// Rows as TTL state stores them: a value and its last refresh time.
 struct Stamped(Vec<(u32, i64)>);
 
