@@ -81,7 +81,7 @@ living() {
 # `launch` gets its directory and its environment.
 recall() {
   local pid words
-  pid=$(living "$1" "$2") || fail "$1 $2 is not running"
+  pid=$(living "$1" "$2") || fail "$1 $2 is not running, so its arguments are unknown; use 'start' with them"
   [ -r "/proc/$pid/environ" ] || fail "the arguments of $1 $2 cannot be read from /proc; stop it, and start it again"
   "$FLOTT_BIN" "$1" --help >/dev/null || fail "$FLOTT_BIN does not run on this host; $1 $2 keeps running"
   FLOTT_BIN=$(realpath --no-symlinks "$FLOTT_BIN")

@@ -127,7 +127,10 @@ fn suspects(figures: &serde_json::Value) -> String {
             .map_or("has none yet".into(), |at| format!("is at {} UTC", time(at)));
         let highest = holder["highest"].as_i64().filter(|highest| holder["watermark"] != *highest);
         let others = highest.map_or_else(String::new, |at| format!("; another is at {} UTC", time(at)));
-        text += &format!("\nthe watermark waits for subtask {subtask} of {name}, which {own}{others}\n");
+        text += &match holder["highest"].is_null() {
+            true => format!("\n{name} has no watermark yet, which matters only for event time\n"),
+            false => format!("\nthe watermark waits for subtask {subtask} of {name}, which {own}{others}\n"),
+        };
     }
     let share = |key: &serde_json::Value| {
         format!("{} ({} %)", printable(key["key"].as_str().unwrap_or_default()), key["percent"])

@@ -38,7 +38,7 @@ impl Replacement<'_> {
     /// Waits for its end. `advice` follows the reason why the new job was taken back.
     pub fn follow(&self, advice: &str) -> Result<ExitCode> {
         let Replacement { old, new, word, .. } = self;
-        eprintln!("the cluster replaces job {old} by job {new}, also if this command ends");
+        eprintln!("the cluster is asked to replace job {old} by job {new}, and goes on if this command ends");
         let wait = Wait::begin(format!("the {word} of job {old}"), PATIENCE);
         let mut is_prefetching = false;
         let status = loop {
@@ -54,7 +54,9 @@ impl Replacement<'_> {
                     is_prefetching = false;
                     wait.step(&status.stage.to_lowercase().replace('_', " "))?;
                 }
-                Ok(None) if is_prefetching => {
+                Ok(None)
+                    if is_prefetching || self.client.job(old).is_ok_and(|job| job.state == "RUNNING") =>
+                {
                     let cause =
                         format!("the leader has changed before the {word} began, and job {old} is as it was");
                     return Err(Error::new(ErrorKind::Io, cause).with_remedy("run the command again"));

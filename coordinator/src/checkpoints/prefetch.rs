@@ -248,7 +248,8 @@ impl Prefetching {
         }
     }
 
-    /// The sum over the workers of the last round, and whether a rescale waits for it. `None` if that is out of date.
+    /// The sum over the workers of the last round, and whether a rescale waits for it. `None` if that is out of date,
+    /// or if a worker has not yet said what it lacks.
     pub(super) fn progress(&self, now: Now) -> Option<(PrefetchProgress, bool)> {
         let round =
             self.round.as_ref().filter(|round| now.clock_ms.saturating_sub(round.sent_ms) < SILENCE_MS)?;
@@ -259,7 +260,8 @@ impl Prefetching {
             is_over: each().all(|one| one.is_over),
             has_failed: each().any(|one| one.has_failed),
         };
-        (!round.workers.is_empty()).then_some((sum, self.warmup.is_some()))
+        let is_known = each().all(|one| one.total_bytes > 0 || one.is_over);
+        (is_known && !round.workers.is_empty()).then_some((sum, self.warmup.is_some()))
     }
 
     /// Ends the executors that were started for the job, which has ended.

@@ -362,8 +362,8 @@ impl Step<'_> {
             // Its tasks are past the end of event time and cannot go back.
             Purpose::Drain => format!("the job could not be stopped: snapshot {id} failed: {reason}"),
             _ if counts && failures > tolerable => format!(
-                "checkpoint {id} failed, and {failures} in a row are more than execution.checkpointing.\
-                 tolerable-failed-checkpoints allows, which is {tolerable}: {reason}"
+                "checkpoint {id} failed: {reason} ({failures} in a row are more than execution.checkpointing.\
+                 tolerable-failed-checkpoints allows, which is {tolerable})"
             ),
             _ => {
                 self.not_closed(job, closing);

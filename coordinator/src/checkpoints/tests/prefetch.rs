@@ -61,6 +61,7 @@ fn a_rescale_waits_until_all_workers_have_a_recent_checkpoint() {
     let mut leader = with_state(1 << 30);
     assert_eq!(leader.warm_up(0), (false, vec![(1, 1), (2, 1)]));
     leader.fetched(1, 1, 0);
+    assert!(leader.ledger.prefetch(JOB).is_none(), "the second worker may lack anything");
     leader.fetched(2, 1, 4);
     assert_eq!(leader.warm_up(4_000), (false, Vec::new()));
     let (progress, is_awaited) = leader.ledger.prefetch(JOB).unwrap();
