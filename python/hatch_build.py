@@ -18,9 +18,9 @@ class Executable(BuildHookInterface):  # type: ignore[misc]
         if not executable:
             subprocess.run([root / "scripts/dist.sh", "--executable", self.folder.name], check=True)
             executable = f"{self.folder.name}/flott"
-        # The executable may need the glibc that it was built with.
-        library, release = platform.libc_ver()
-        system = f"manylinux_{release.replace('.', '_')}" if library == "glibc" else "linux"
+        needed = ["bash", "-c", '. "$0" && glibc_needed "$1"', str(root / "scripts/lib/release/manylinux.sh"), executable]
+        glibc = subprocess.check_output(needed, text=True).strip()
+        system = f"manylinux_{glibc.replace('.', '_')}" if glibc else "linux"
         build_data.update(pure_python=False, tag=f"py3-none-{system}_{platform.machine()}")
         build_data["shared_scripts"][executable] = "flott"
         build_data["extra_metadata"][str(root / "LICENSE")] = "LICENSE"

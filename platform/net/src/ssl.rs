@@ -27,6 +27,21 @@ pub fn store(authorities: Vec<X509>) -> Result<X509Store> {
     Ok(store.build())
 }
 
+/// Trusts the system's authorities, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+pub fn trust_system(builder: &mut SslContextBuilder) -> Result<()> {
+    if !cfg!(feature = "vendored-openssl") {
+        return Ok(builder.set_default_verify_paths()?);
+    }
+    // An OpenSSL that is compiled in does not know where this distribution keeps them.
+    let found = openssl_probe::probe();
+    let folders = found.cert_dir.iter().map(|folder| (None, Some(folder.as_path())));
+    for (file, folder) in folders.chain(found.cert_file.as_deref().map(|file| (Some(file), None))) {
+        // As with OpenSSL's own defaults, an unreadable place only adds no authority.
+        let _ = builder.load_verify_locations(file, folder);
+    }
+    Ok(())
+}
+
 /// Sets the client's certificate, which is the first of `chain`.
 pub fn present(builder: &mut SslContextBuilder, chain: Vec<X509>) -> Result<(), ErrorStack> {
     let mut chain = chain.into_iter();
@@ -117,7 +132,7 @@ fn configure(tls: &Tls, mut builder: SslContextBuilder) -> Result<SslContext> {
         builder.set_verify(SslVerifyMode::PEER);
         match authorities(tls)? {
             Some(all) => builder.set_cert_store(store(all)?),
-            None => builder.set_default_verify_paths()?,
+            None => trust_system(&mut builder)?,
         }
     }
     if let Some(path) = &tls.certificate {

@@ -21,7 +21,8 @@ HEAD = """Third-party software in Flott
 
 The executable contains the software below. Each text follows the names of the parts that it covers.
 Flott uses RocksDB under the Apache License 2.0, and Zstandard under its BSD licence.
-OpenSSL, Kerberos and the C and C++ runtimes are the system's own, and are not bundled."""
+It contains OpenSSL, by the OpenSSL Project Authors, under the Apache License 2.0.
+GCC's C++ runtime is linked in under the GCC Runtime Library Exception. Kerberos and the C runtime are the system's own."""
 
 
 def output(command: str) -> str:

@@ -89,6 +89,8 @@ fn trust(config: &ClientConfig, builder: &mut SslConnectorBuilder) -> Result<()>
     let probes = location.is_some_and(|location| location.value == "probe");
     if location.or(text).is_some() && !probes {
         builder.set_cert_store(ssl::store(Vec::new())?);
+    } else {
+        ssl::trust_system(builder)?;
     }
     if let Some(location) = location.filter(|_| !probes) {
         let path = Path::new(location.value);
