@@ -21,6 +21,8 @@ const ORPHAN_WAIT: Duration = Duration::from_secs(12);
 const LINEAGE_FILE: &str = "lineage";
 /// Holds the folder in the configuration of the job.
 const KEY: &str = "pipeline.global-job-parameters.state-folder";
+/// Has a file for each table that a pipeline is to read again, until a checkpoint knows of it.
+const RESYNC_FOLDER: &str = "resync";
 /// For a job that sets none.
 pub const DEFAULT_INTERVAL: &str = "10 s";
 
@@ -166,4 +168,15 @@ pub fn enforce(configuration: &mut Configuration) -> Result<bool> {
 pub fn refusal_on_cluster() -> Error {
     Error::configuration("--state is for a job that runs in this process, but a cluster is named")
         .with_remedy("a cluster restarts its jobs by itself; to move one, use `flott stop` and -s")
+}
+
+/// Where the pipeline with this configuration finds requests to read a table again.
+pub fn resync_folder(configuration: &Configuration) -> Option<PathBuf> {
+    configuration.text(KEY).map(|folder| Path::new(folder).join(RESYNC_FOLDER))
+}
+
+/// The same for the `DIR` of `--state`, if it is one.
+#[cfg(feature = "commands")]
+pub fn resync_folder_in(state: &Path) -> Option<PathBuf> {
+    Some(state.join(OWN_FOLDER)).filter(|own| own.is_dir()).map(|own| own.join(RESYNC_FOLDER))
 }

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 pub const ROWS_MAX: usize = 1000;
 pub const WAIT_MS_MAX: u64 = 2000;
+/// The phase of a table until its pipeline has taken the request.
+pub const RESYNC_REQUESTED: &str = "resync requested";
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -14,6 +16,10 @@ pub struct SampleRequest {
     pub filter: String,
     pub limit: usize,
     pub wait_ms: u64,
+    /// Asks a pipeline for the status of its tables instead.
+    pub is_for_tables: bool,
+    /// A table that the pipeline is to read again first.
+    pub resync: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

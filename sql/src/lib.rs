@@ -20,6 +20,8 @@ pub mod gateway;
 mod jars;
 mod live;
 mod output;
+#[doc(hidden)]
+pub mod pipeline;
 mod printer;
 mod prompt;
 #[doc(hidden)]

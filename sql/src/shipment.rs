@@ -158,6 +158,9 @@ fn open(text: &str) -> Result<(Plan, String, Resolved)> {
 
 /// Builds the job of this executor.
 pub fn unpack(configuration: &Configuration) -> Result<PreparedJob> {
+    if let Some(pipeline) = crate::pipeline::unpack(configuration) {
+        return pipeline;
+    }
     let (mut plan, name, settings) = open(configuration.text(SQL_KEY).ok_or_else(damaged)?)?;
     if configuration.text(ROLLBACK_KEY).is_some_and(|value| value == "true") {
         plan.withdraw_consent();

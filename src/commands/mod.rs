@@ -32,6 +32,7 @@ mod savepoint;
 mod setup;
 mod stop;
 mod table;
+mod tables;
 mod tail;
 mod token;
 mod upgrade;
@@ -48,7 +49,10 @@ pub use self::coordinator::write_at_once;
 pub use self::operation::result_of;
 pub use self::process::Settings;
 #[doc(hidden)]
-pub use self::{connection::Connection, savepoint::values::Reader as ValueReader, upgrade::ONLY_PLAN};
+pub use self::{
+    connection::Connection, program::is_pipeline, savepoint::values::Reader as ValueReader,
+    upgrade::ONLY_PLAN,
+};
 use crate::internal::{hide_secrets, known};
 use crate::{Error, ErrorKind};
 
@@ -75,6 +79,8 @@ enum Command {
     Info(info::Arguments),
     Logs(logs::Arguments),
     Tail(tail::Arguments),
+    Tables(tables::Status),
+    Resync(tables::Resync),
     Cancel(cancel::Arguments),
     Stop(stop::Arguments),
     Savepoint(savepoint::Arguments),
@@ -134,6 +140,7 @@ pub unsafe fn main_with(others: &[clap::Command], build: Build) -> ExitCode {
             | Command::Info(_)
             | Command::Logs(_)
             | Command::Tail(_)
+            | Command::Tables(_)
             | Command::Cluster(_)
             | Command::Completions(_)
     ) {
@@ -146,6 +153,8 @@ pub unsafe fn main_with(others: &[clap::Command], build: Build) -> ExitCode {
         Command::Info(arguments) => arguments.run(),
         Command::Logs(arguments) => arguments.run(),
         Command::Tail(arguments) => arguments.run(),
+        Command::Tables(arguments) => arguments.run(),
+        Command::Resync(arguments) => arguments.run(),
         Command::Cancel(arguments) => arguments.run(),
         Command::Cluster(arguments) => arguments.run(),
         Command::Coordinator(arguments) => arguments.run(),

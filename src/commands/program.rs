@@ -41,7 +41,7 @@ pub fn find_program(program: &Path) -> Result<PathBuf> {
         return Err(Error::configuration(format!("{name} is a SQL script"))
             .with_remedy(format!("run it with `flott sql -f {name}`")));
     }
-    if !is_executable && !is_python(&found) {
+    if !is_executable && !is_python(&found) && !is_pipeline(&found) {
         let advice = match found.extension() {
             Some(extension) if extension == "rs" => format!("it is source code: {}", how_to_build(&found)),
             _ => format!("if it is a program, use `chmod +x {}`", found.display()),
@@ -64,13 +64,20 @@ pub fn is_python(program: &Path) -> bool {
     program.extension().is_some_and(|end| end.eq_ignore_ascii_case("py")) && !is_own_script()
 }
 
+/// Whether the file describes a copy of a database.
+pub fn is_pipeline(program: &Path) -> bool {
+    program.extension().is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml"))
+}
+
 /// The command that starts a program which was found. That of a Python file has the packages `flott` and `pyflink`.
 pub fn command_for(program: &Path) -> Result<Command> {
-    if !is_python(program) {
-        return Ok(Command::new(program));
-    }
+    let launcher = match program {
+        _ if is_python(program) => "python",
+        _ if is_pipeline(program) => "pipeline",
+        _ => return Ok(Command::new(program)),
+    };
     let mut command = Command::new(std::env::current_exe()?);
-    command.arg("python").arg(program);
+    command.arg(launcher).arg(program);
     Ok(command)
 }
 

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::connection::Target;
 use super::known;
 use super::operation::absolute;
-use super::program::{command_for, find_program, is_foreign, is_python};
+use super::program::{command_for, find_program, is_foreign, is_pipeline, is_python};
 use super::restore_plan;
 use super::yarn;
 use crate::client::Addresses;
@@ -20,7 +20,7 @@ use crate::schema::variables;
 use crate::state_folder::{self, StateFolder};
 use crate::{Error, Result};
 
-/// Runs a job: a program built with the flott library or a Python file, embedded or on the cluster that -m names.
+/// Runs a job: a program built with the flott library, a Python file or a pipeline in YAML, embedded or on the cluster that -m names.
 ///
 /// On a cluster, the program is uploaded and started on the workers with the same arguments and settings.
 /// Paths in them refer to the workers; relative paths start from the current directory if it exists there.
@@ -74,8 +74,9 @@ pub struct Arguments {
     claim_mode: Option<String>,
 
     /// Dry run: shows what would happen to each state in the savepoint, and what would be rejected. Exits
-    /// with 1 if the job would be rejected
-    #[arg(long, requires = "savepoint", conflicts_with = "detached")]
+    /// with 1 if the job would be rejected. For a pipeline without -s: shows its tables, their DDL, and what is
+    /// missing or lossy
+    #[arg(long, conflicts_with = "detached")]
     plan: bool,
 
     /// Also prints the job summary, or with --plan the plan, as one line of JSON on standard output
@@ -98,6 +99,8 @@ const EXAMPLES: &str = "Examples:
   flott run -s /savepoints/savepoint-3f9a1c-0123456789ab --plan target/release/my_job
   flott run --state state target/release/my_job
   flott run job.py --input events.json
+  flott run --plan pipeline.yaml
+  flott run --state state pipeline.yaml
   flott run -m localhost:8081 -d target/release/my_job /shared/input
   flott run --target yarn-application -p 4 target/release/my_job hdfs://namenode/input
   flott run --json target/release/my_job | tail -n 1 | jq .events_per_second";
@@ -140,6 +143,10 @@ impl Arguments {
                 self.program.display()
             );
         }
+        if self.plan && self.savepoint.is_none() && !is_pipeline(&self.program) {
+            return Err(Error::configuration("--plan shows how a job would be restored")
+                .with_remedy("name the savepoint with --from-savepoint PATH"));
+        }
         let program = find_program(&self.program)?;
         if self.place == Some(RunTarget::YarnApplication) {
             return self.run_on_yarn(&program, properties);
@@ -152,7 +159,7 @@ impl Arguments {
         if let Some(state) = &state {
             properties.extend(state.settings()?.into_iter().map(|(key, value)| format!("{key}={value}")));
             // Programs built with an earlier version need these from here.
-            if !configuration.is_set(&options::CHECKPOINTING_INTERVAL) {
+            if !configuration.is_set(&options::CHECKPOINTING_INTERVAL) && !is_pipeline(&program) {
                 properties.push(format!(
                     "{}={}",
                     options::CHECKPOINTING_INTERVAL.key(),
@@ -174,6 +181,10 @@ impl Arguments {
         }
         if self.json {
             command.env(variables::SUMMARY, "json");
+        }
+        if self.plan && self.savepoint.is_none() {
+            command.arg("--plan");
+            return Ok(ended(&program, supervise(command, &program)?));
         }
         if self.plan {
             return self.plan_restore(command, &program, addresses.as_ref());
@@ -217,8 +228,12 @@ impl Arguments {
 
     /// Runs the program in a dedicated cluster on YARN.
     fn run_on_yarn(&self, program: &Path, properties: Vec<String>) -> Result<ExitCode> {
-        if self.plan || self.json || is_python(program) {
-            let what = if is_python(program) { "Python files" } else { "--plan and --json" };
+        if self.plan || self.json || is_python(program) || is_pipeline(program) {
+            let what = match program {
+                _ if is_python(program) => "Python files",
+                _ if is_pipeline(program) => "pipelines",
+                _ => "--plan and --json",
+            };
             return Err(Error::configuration(format!("{what} are for jobs that are submitted from here"))
                 .with_remedy("start a cluster with scripts/yarn-session.sh, and name it with -m"));
         }

@@ -46,7 +46,7 @@ const EXAMPLES: &str = "Examples:
   flott tail 3f9a orders --filter shop=7 -n 100 --timeout 1min
   flott tail 3f9a 'GroupAggregate[2]' --json";
 
-fn encoded(text: &Option<String>) -> String {
+pub(super) fn encoded(text: &Option<String>) -> String {
     text.iter().flat_map(|text| text.bytes()).fold(String::new(), |mut encoded, byte| {
         _ = write!(encoded, "%{byte:02X}");
         encoded

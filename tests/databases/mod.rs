@@ -16,6 +16,7 @@ mod mirror;
 mod mongodb;
 mod mysql;
 mod mysql_cdc;
+mod pipelines;
 mod postgres_cdc;
 mod queries;
 mod redis;

@@ -9,18 +9,18 @@ from dataclasses import dataclass
 # A test in the wrong lane still passes, but starts a server of its own.
 SERVERS = {
     "registry": r"registry::|tables::(formats|kafka)::",
-    "kafka": r"kafka::(?!faults|logins|lost_markers)|availability::kafka_to_database::|released::.*kafka|sql_shell::.*kafka",
+    "kafka": r"kafka::(?!faults|logins|lost_markers)|availability::kafka_to_database::|released::.*kafka|sql_shell::.*kafka|databases::pipelines::.*kafka",
     "hadoop": r"yarn::|hdfs::|storage::hdfs::|remote_files::|databases::warehouse::",
     "clouds": r"storage::clouds::|object_store::in_",
     "hive": r"databases::(hive|iceberg_catalogs)::",
-    "iceberg": r"databases::iceberg_tables::",
+    "iceberg": r"databases::(iceberg_tables::|pipelines::.*iceberg)",
     "hbase": r"databases::hbase::",
-    "search": r"databases::search::",
-    "clickhouse": r"databases::clickhouse::",
+    "search": r"databases::(search::|pipelines::.*search)",
+    "clickhouse": r"databases::(clickhouse::|pipelines::.*clickhouse)",
     "mongodb": r"databases::mongodb::",
     "mysql": r"databases::(mysql(_cdc)?::|migrations::of_m)",
     "postgres": r"databases::(postgres_cdc|migrations)::",
-    "jdbc": r"databases::(jdbc|catalogs|lookups|held|typed|chaos|queries)::",
+    "jdbc": r"databases::(jdbc|catalogs|lookups|held|typed|chaos|queries|pipelines)::",
 }
 
 # `quick` leaves out the tests that need a server, a cluster, Java or Python packages, and the slow ones.

@@ -125,6 +125,19 @@ impl Source for QuerySource {
     }
 }
 
+impl QuerySource {
+    /// Reads a part on this thread. `take` gets each batch, and the rest of the part.
+    #[doc(hidden)]
+    pub fn read_part(
+        &self,
+        part: Part,
+        stop: &Stop,
+        take: &mut dyn FnMut(ChangeBatch, Part) -> Result<()>,
+    ) -> Result<()> {
+        Reading::new(self, LOAD_BATCH_ROWS, Arc::default()).read(part, stop, take)
+    }
+}
+
 /// The whole table, for a lookup join with a full cache.
 impl Lookup for QuerySource {
     fn load(&self, batch: &mut dyn FnMut(ChangeBatch) -> Result<()>) -> Result<()> {

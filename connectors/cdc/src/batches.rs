@@ -10,8 +10,8 @@ use flott_dataflow::context::OperatorMetrics;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_types::{Column, Type};
 
-use crate::Table;
 use crate::digest::Sum;
+use crate::{Event, Table};
 
 /// The server's table that a change belongs to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -182,7 +182,7 @@ impl Batches {
                 }
                 Err(error) => {
                     rows.truncate(rows.len());
-                    reject(error, origin, bad_rows).map(|()| false)
+                    reject(error, table, origin, bad_rows).map(|()| false)
                 }
             }
         };
@@ -192,6 +192,9 @@ impl Batches {
             }
         } else if add(old, RowKind::Delete, rows)? & add(new, RowKind::Insert, rows)? && is_update {
             rows.kinds[first..].copy_from_slice(&[RowKind::UpdateBefore, RowKind::UpdateAfter]);
+        }
+        if let Some(follower) = &table.follower {
+            follower.note_commit(time_ms);
         }
         if !table.metadata.is_empty() {
             add_metadata(table, rows, first, origin, time_ms);
@@ -252,7 +255,12 @@ impl Batches {
 }
 
 #[cold]
-fn reject(error: Error, origin: &Origin, bad_rows: &mut BadRecords) -> Result<()> {
+fn reject(error: Error, scan: &Table, origin: &Origin, bad_rows: &mut BadRecords) -> Result<()> {
+    // The row may be older than a change of its column's type. If it is still there, the snapshot names it.
+    let doubt = || Event::Doubt("a value in the log does not fit its column".into());
+    if error.kind() == flott_schema::ErrorKind::BadInput && scan.report(doubt) {
+        return Ok(());
+    }
     let table = format!("table {origin}");
     match error.kind() {
         flott_schema::ErrorKind::BadInput if bad_rows.fails() => {

@@ -95,6 +95,12 @@ impl Problems {
         }
     }
 
+    /// Each with its remedy.
+    #[doc(hidden)]
+    pub fn each(&self) -> Vec<String> {
+        self.lines.iter().map(|line| line.trim_start_matches(['\n', ' ', '-']).into()).collect()
+    }
+
     /// Names them all, if there are any. `server` is like `PostgreSQL at db:5432`.
     pub fn text(&self, server: &str) -> Option<String> {
         let (first, lines) = (self.first.as_ref()?, self.lines.concat());

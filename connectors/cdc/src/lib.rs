@@ -3,13 +3,16 @@
 //! A database implements [`Database`]: it reads its options, and captures on a thread. [`connector`] makes a table
 //! connector of it. `table` has the options and patterns, `scan` the part in a job's graph, and `source` its one task.
 //! A capture decodes into [`Batches`], and hands them to its [`Output`] with the progress that they make. `digest`
-//! sums up the rows that were sent.
+//! sums up the rows that were sent. A pipeline reads the log through `follow`, and hears of DDL from a `follower`.
 //!
 //! Callers: the crates of databases. No protocol belongs here.
 
 mod batches;
 mod database;
 mod digest;
+#[doc(hidden)]
+pub mod follow;
+mod follower;
 mod output;
 mod pattern;
 mod progress;
@@ -19,8 +22,12 @@ mod table;
 
 pub use batches::{Batches, Origin, RowChange};
 pub use database::{Capture, Database, Problems};
+#[doc(hidden)]
+pub use follower::{Event, Follower, LOST_LOG};
 pub use output::Output;
 pub use pattern::Pattern;
 pub use progress::{Progress, decode_progress, encode_progress};
 pub use scan::connector;
+#[doc(hidden)]
+pub use source::OneSplit;
 pub use table::{OPTIONS, Startup, Table};

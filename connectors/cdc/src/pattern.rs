@@ -15,6 +15,11 @@ impl Pattern {
         Pattern { text: text.into(), regex: Regex::new(text).ok().and_then(|_| whole()) }
     }
 
+    /// Matches only this name.
+    pub(crate) fn exact(name: &str) -> Self {
+        Pattern { text: name.into(), regex: None }
+    }
+
     pub fn text(&self) -> &str {
         &self.text
     }

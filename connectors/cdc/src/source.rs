@@ -74,7 +74,9 @@ impl<D: Database> Source for CaptureSource<D> {
     }
 }
 
-pub(crate) struct OneSplit {
+/// Gives one reader an empty split.
+#[derive(Default)]
+pub struct OneSplit {
     is_given: bool,
 }
 

@@ -9,7 +9,7 @@ use flott_types::connector::{Changelog, ScanRequest, TableInfo};
 use flott_types::{Column, Type, ZoneId};
 
 use crate::batches::Metadata;
-use crate::{Database, Origin, Pattern};
+use crate::{Database, Event, Follower, Origin, Pattern};
 
 /// The options of all databases. `table-name` is here; the address and [`Database::NAMESPACE`] are not.
 pub const OPTIONS: &[OptionSpec] = &[
@@ -100,6 +100,9 @@ pub struct Table {
     pub connections: usize,
     /// The session's.
     pub zone: ZoneId,
+    /// Set for a table of a pipeline. DDL then fails nothing, and a column that the log lacks is null.
+    #[doc(hidden)]
+    pub follower: Option<Follower>,
     pub(crate) metadata: Vec<(Metadata, Type)>,
     pub(crate) on_bad_row: OnBadRecord,
     pub(crate) is_append_only: bool,
@@ -141,6 +144,7 @@ impl Table {
             chunk_rows: options.number("scan.incremental.snapshot.chunk.size", 1, 1 << 31)?.unwrap_or(1),
             connections: options.number("scan.snapshot.connections", 1, 64)?.unwrap_or(1),
             zone: info.zone_id(),
+            follower: None,
             metadata: info.metadata.iter().map(Metadata::of).collect::<Result<_>>()?,
             on_bad_row: options.on_bad_row("scan")?,
             is_append_only: options.flag("scan.read-changelog-as-append-only.enabled")?,
@@ -201,7 +205,7 @@ impl Table {
 
     /// Call it for a `TRUNCATE` in the log. It fails unless the user has chosen to skip those.
     pub fn truncated(&self, origin: &Origin) -> Result<()> {
-        match self.skipped.truncations {
+        match self.skipped.truncations || self.report(|| Event::Emptied("it was truncated".into())) {
             true => Ok(()),
             false => Err(Error::configuration(format!(
                 "the table {origin} was truncated, and the log does not hold its rows; empty the job's sinks and start it without its state, or set 'scan.on-truncate' = 'skip' to keep the rows"
@@ -211,6 +215,12 @@ impl Table {
 }
 
 impl Table {
+    /// Tells the pipeline, and returns whether there is one.
+    #[doc(hidden)]
+    pub fn report(&self, event: impl FnOnce() -> Event) -> bool {
+        self.follower.as_ref().map(|follower| follower.report(event())).is_some()
+    }
+
     /// Whether its changes add up to the server's table.
     #[doc(hidden)]
     pub fn holds_table(&self) -> bool {

@@ -14,3 +14,6 @@ mod types;
 mod write;
 
 pub use connector::{clickhouse, connectors};
+/// For pipelines.
+#[doc(hidden)]
+pub use write::mirror;

@@ -13,3 +13,6 @@ mod write;
 pub use connector::{
     connectors, elasticsearch_6, elasticsearch_7, elasticsearch_8, opensearch, opensearch_2,
 };
+/// For pipelines.
+#[doc(hidden)]
+pub use write::mirror;

@@ -10,3 +10,6 @@ mod table;
 mod write;
 
 pub use table::{connectors, iceberg};
+/// For pipelines.
+#[doc(hidden)]
+pub use write::mirror;

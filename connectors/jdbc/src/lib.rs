@@ -19,3 +19,5 @@ pub use driver::{
     Connection, Constraints, Driver, EachRow, Field, Misfit, Relation, Row, Server, ServerColumn, Values,
 };
 pub use url::Url;
+#[doc(hidden)]
+pub use write::mirror;

@@ -53,3 +53,8 @@ pub fn of_table() -> Vec<&'static [OptionSpec]> {
 pub fn of_catalog() -> Vec<&'static [OptionSpec]> {
     vec![CATALOG, LOGIN]
 }
+
+/// Those of a pipeline's sink.
+pub fn of_login() -> Vec<&'static [OptionSpec]> {
+    vec![&TABLE[..1], LOGIN]
+}

@@ -9,3 +9,6 @@ mod values;
 
 pub use capture::cdc;
 pub use driver::{driver, jdbc};
+/// For pipelines.
+#[doc(hidden)]
+pub use {capture::upstream, driver::dialect};

@@ -12,3 +12,6 @@ pub use capture::cdc;
 #[doc(hidden)]
 pub use capture::pgoutput;
 pub use driver::{driver, jdbc};
+/// For pipelines.
+#[doc(hidden)]
+pub use {capture::upstream, driver::dialect};

@@ -282,6 +282,7 @@ fn needed(method: &Method, route: &Route, options: &RestOptions) -> Role {
         _ if !changes(method, route) => Role::See,
         Route::Submit
         | Route::Resubmit(_)
+        | Route::Resync(_)
         | Route::CancelJob(_)
         | Route::CancelJobByGet(_)
         | Route::Job(..)

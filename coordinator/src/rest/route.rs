@@ -36,6 +36,9 @@ pub(super) enum Route {
     Rollback(JobId),
     /// Flott extension: a sample of what an operator emits.
     Rows(JobId),
+    /// Flott extensions: the status of a pipeline's tables, and the request to read one again.
+    Tables(JobId),
+    Resync(JobId),
     Job(JobId, JobPart),
     /// Flott extension: the piece of a job's result at a token.
     ResultPiece(JobId, u64),

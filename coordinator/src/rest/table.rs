@@ -106,6 +106,10 @@ pub(super) const ENTRIES: &[Entry] = &[
         "A sample of the rows that a SQL operator emits",
     )
     .asks(&["operator", "filter", "limit", "wait"]),
+    get("/jobs/:jobid/tables", |it| it.job_id().map(Route::Tables), "The status of a pipeline's tables")
+        .asks(&["filter"]),
+    post("/jobs/:jobid/resync", |it| it.job_id().map(Route::Resync), "Has a pipeline read a table again")
+        .asks(&["table"]),
     get("/jobs/:jobid/status", |it| it.job(JobPart::Status), "The state of a job").kept(),
     get("/jobs/:jobid/config", |it| it.job(JobPart::Config), "What a job was started with").kept(),
     get("/jobs/:jobid/plan", |it| it.job(JobPart::Plan), "The graph of a job").kept(),

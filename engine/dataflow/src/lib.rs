@@ -38,6 +38,8 @@ pub mod snapshot;
 pub mod source;
 pub mod stage;
 pub mod state;
+#[doc(hidden)]
+pub mod table_status;
 pub mod task;
 pub mod time;
 pub mod two_input;

@@ -33,7 +33,8 @@ pub mod options;
 mod ports;
 mod value;
 mod words;
-mod yaml;
+#[doc(hidden)]
+pub mod yaml;
 
 #[cfg(test)]
 mod tests;

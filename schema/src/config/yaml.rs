@@ -12,14 +12,15 @@ const NODES_MAX: usize = 100_000;
 
 /// A value and where it starts.
 #[derive(Clone, Debug)]
-pub(super) struct Node {
-    /// Line, from 1.
+pub struct Node {
+    /// Line and column, from 1.
     pub line: usize,
+    pub column: usize,
     pub content: Content,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Content {
+pub enum Content {
     Null,
     Scalar(String),
     Sequence(Vec<Node>),
@@ -28,15 +29,16 @@ pub(super) enum Content {
 
 /// A key and its value.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
+pub struct Entry {
     pub key: String,
     pub line: usize,
+    pub column: usize,
     pub value: Node,
 }
 
 /// A syntax error with its 1-based line and column.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct SyntaxError {
+pub struct SyntaxError {
     pub line: usize,
     pub column: usize,
     pub reason: String,
@@ -54,7 +56,7 @@ pub(super) fn is_null(text: &str) -> bool {
 }
 
 /// Parses the single document of `text`; `None` if there is none.
-pub(super) fn parse(text: &str) -> Result<Option<Node>, SyntaxError> {
+pub fn parse(text: &str) -> Result<Option<Node>, SyntaxError> {
     let mut builder = Builder::default();
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| SyntaxError {
@@ -81,13 +83,14 @@ fn reason(info: &str) -> String {
 /// A collection that is not closed yet.
 struct OpenCollection {
     line: usize,
+    column: usize,
     anchor: usize,
     items: Items,
 }
 
 enum Items {
     Sequence(Vec<Node>),
-    Mapping { entries: Vec<Entry>, key: Option<(String, usize)> },
+    Mapping { entries: Vec<Entry>, key: Option<(String, usize, usize)> },
 }
 
 #[derive(Default)]
@@ -101,7 +104,7 @@ struct Builder {
 
 impl Builder {
     fn take(&mut self, event: Event<'_>, span: &Span) -> Result<(), SyntaxError> {
-        let line = span.start.line();
+        let (line, column) = (span.start.line(), span.start.col() + 1);
         match event {
             Event::Nothing | Event::StreamStart | Event::StreamEnd | Event::DocumentEnd => Ok(()),
             Event::DocumentStart(_) => {
@@ -120,29 +123,29 @@ impl Builder {
                     true if !self.wants_key() => Content::Null,
                     _ => Content::Scalar(text.into_owned()),
                 };
-                self.add(Node { line, content }, anchor, span)
+                self.add(Node { line, column, content }, anchor, span)
             }
             Event::Alias(anchor) => match self.anchors.get(&anchor) {
                 Some(node) => {
-                    let node = Node { line, ..node.clone() };
+                    let node = Node { line, column, ..node.clone() };
                     self.nodes += size(&node);
                     self.add(node, 0, span)
                 }
                 None => Err(SyntaxError::new(span, "an alias may not appear inside the value it refers to")),
             },
-            Event::SequenceStart(anchor, _) => self.start(line, anchor, Items::Sequence(Vec::new()), span),
+            Event::SequenceStart(anchor, _) => self.start(anchor, Items::Sequence(Vec::new()), span),
             Event::MappingStart(anchor, _) => {
-                self.start(line, anchor, Items::Mapping { entries: Vec::new(), key: None }, span)
+                self.start(anchor, Items::Mapping { entries: Vec::new(), key: None }, span)
             }
             Event::SequenceEnd | Event::MappingEnd => {
-                let Some(OpenCollection { line, anchor, items }) = self.open.pop() else {
+                let Some(OpenCollection { line, column, anchor, items }) = self.open.pop() else {
                     return Err(SyntaxError::new(span, "a collection ends that never began"));
                 };
                 let content = match items {
                     Items::Sequence(items) => Content::Sequence(items),
                     Items::Mapping { entries, .. } => Content::Mapping(entries),
                 };
-                self.add(Node { line, content }, anchor, span)
+                self.add(Node { line, column, content }, anchor, span)
             }
         }
     }
@@ -151,14 +154,19 @@ impl Builder {
         matches!(self.open.last(), Some(OpenCollection { items: Items::Mapping { key: None, .. }, .. }))
     }
 
-    fn start(&mut self, line: usize, anchor: usize, items: Items, span: &Span) -> Result<(), SyntaxError> {
+    fn start(&mut self, anchor: usize, items: Items, span: &Span) -> Result<(), SyntaxError> {
         if self.wants_key() {
             return Err(SyntaxError::new(span, "a key must be text"));
         }
         if self.open.len() == DEPTH_MAX {
             return Err(SyntaxError::new(span, format!("nested deeper than {DEPTH_MAX} levels")));
         }
-        self.open.push(OpenCollection { line, anchor, items });
+        self.open.push(OpenCollection {
+            line: span.start.line(),
+            column: span.start.col() + 1,
+            anchor,
+            items,
+        });
         Ok(())
     }
 
@@ -179,7 +187,7 @@ impl Builder {
             None => self.root = Some(node),
             Some(OpenCollection { items: Items::Sequence(items), .. }) => items.push(node),
             Some(OpenCollection { items: Items::Mapping { entries, key }, .. }) => match key.take() {
-                Some((key, line)) => entries.push(Entry { key, line, value: node }),
+                Some((key, line, column)) => entries.push(Entry { key, line, column, value: node }),
                 None => match node.content {
                     Content::Scalar(text) if text == "<<" => {
                         return Err(SyntaxError::new(
@@ -187,7 +195,7 @@ impl Builder {
                             "merge keys (`<<`) are not supported; write the keys out",
                         ));
                     }
-                    Content::Scalar(text) => *key = Some((text, node.line)),
+                    Content::Scalar(text) => *key = Some((text, node.line, node.column)),
                     _ => return Err(SyntaxError::new(span, "a key must be text")),
                 },
             },

@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode, Stdio};
 use clap::{CommandFactory, Parser};
 use flott::client::views::has_ended;
 use flott::client::{Client, ClientError};
-use flott::commands::Connection;
+use flott::commands::{Connection, is_pipeline};
 use flott_schema::config::options;
 use flott_schema::job::APPLIED_KEY;
 use flott_schema::{Error, Result};
@@ -17,7 +17,7 @@ use super::scripts::{Folder, JobScript};
 use crate::session::on_large_stack;
 use crate::shell::{failure, variables_of};
 
-/// Makes a cluster's jobs equal to a folder of SQL scripts: starts, upgrades or leaves the job of each.
+/// Makes a cluster's jobs equal to a folder of SQL scripts and pipelines: starts, upgrades or leaves the job of each.
 ///
 /// A job is named by its script's 'pipeline.name', or else by its file. Files that begin with _ run before each script.
 /// The plan is shown first. Nothing changes unless all scripts pass `flott sql --check`.
@@ -174,6 +174,10 @@ impl Arguments {
     }
 
     fn check(&self, client: &Client, folder: &Folder, script: &JobScript) -> Result<()> {
+        // Its file was checked when the folder was read, and `flott run` asks its servers.
+        if is_pipeline(&script.path) {
+            return Ok(());
+        }
         let mut check = self.flott(client, "sql")?;
         let checked =
             check.arg("--check").args(self.common_flags(folder)).arg("-f").arg(&script.path).output()?;
@@ -198,6 +202,11 @@ impl Arguments {
         };
         let mut command;
         match *step {
+            Step::Start(script, snapshot) if is_pipeline(&script.path) => {
+                command = self.flott(client, "run")?;
+                command.arg("-d").args(marks(script)).args(snapshot.iter().flat_map(|path| ["-s", path]));
+                command.args(drops.filter(|_| snapshot.is_some())).arg("--").arg(&script.path);
+            }
             Step::Start(script, snapshot) => {
                 command = self.flott(client, "sql")?;
                 command
@@ -218,7 +227,7 @@ impl Arguments {
                     .arg("--")
                     .arg(&job.id)
                     .arg(&script.path);
-                command.args(self.common_flags(folder));
+                command.args(self.common_flags(folder).iter().filter(|_| !is_pipeline(&script.path)));
             }
             Step::Orphan(job, true) => {
                 command = self.flott(client, "stop")?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use flott::commands::is_pipeline;
 use flott_schema::config::options;
 use flott_schema::stable_hash::stable_hash;
 use flott_schema::{Context, Error, Result};
@@ -40,6 +41,46 @@ fn parsed(path: &Path, variables: &BTreeMap<String, String>) -> Result<Vec<Comma
     session.parse(&script.name, &text).map_err(|error| session.annotate(error))
 }
 
+/// A folder may have other files in YAML, such as a cluster's settings.
+fn has_source(path: &Path) -> bool {
+    let has_block = || read(path).text.is_ok_and(|text| text.lines().any(|line| line.starts_with("source:")));
+    is_pipeline(path) && !file_name(path).starts_with('_') && has_block()
+}
+
+/// The name of a pipeline's job, and its text. Line ends differ from one checkout to the next.
+fn pipeline(path: &Path) -> Result<(String, Vec<String>)> {
+    let name = flott_pipeline::Pipeline::new(&crate::pipeline::read(path)?)?.name;
+    Ok((name, vec![read(path).text?.replace("\r\n", "\n")]))
+}
+
+/// The same of a script, which follows the statements `before`.
+fn script(
+    path: &Path,
+    before: &[Command],
+    variables: &BTreeMap<String, String>,
+) -> Result<(String, Vec<String>)> {
+    let commands = [before.to_vec(), parsed(path, variables)?].concat();
+    let is_job = |command: &&Command| matches!(command.action, Action::Writes(_) | Action::Query(_));
+    if !matches!(
+        Vec::from_iter(commands.iter().filter(is_job))[..],
+        [Command { action: Action::Writes(_), .. }]
+    ) {
+        return Err(Error::configuration(format!(
+            "{} must have one INSERT or statement set, and no SELECT",
+            path.display()
+        ))
+        .with_remedy("a file that only defines tables for the others needs a name that begins with _"));
+    }
+    let name =
+        commands.iter().take_while(|command| !is_job(command)).filter_map(|command| match &command.action {
+            Action::Set(Some((key, name))) if key == options::PIPELINE_NAME.key() => Some(name.clone()),
+            _ => None,
+        });
+    let name =
+        name.last().unwrap_or_else(|| path.file_stem().unwrap_or_default().to_string_lossy().into_owned());
+    Ok((name, commands.iter().map(|command| command.text.replace("\r\n", "\n")).collect()))
+}
+
 impl Folder {
     /// `settings` are those of `-D`.
     pub fn read(
@@ -52,7 +93,7 @@ impl Folder {
         let entries = std::fs::read_dir(folder).at(place)?.map(|entry| entry.map(|entry| entry.path()));
         let mut paths = entries.collect::<std::io::Result<Vec<_>>>().at(place)?;
         paths.retain(|path| {
-            path.extension().is_some_and(|end| end.eq_ignore_ascii_case("sql"))
+            (path.extension().is_some_and(|end| end.eq_ignore_ascii_case("sql")) || has_source(path))
                 && !file_name(path).starts_with('.')
         });
         if paths.len() > SCRIPTS_MAX {
@@ -66,37 +107,12 @@ impl Folder {
         let before = common.iter().map(|path| parsed(path, variables)).collect::<Result<Vec<_>>>()?.concat();
         let mut jobs = Vec::<JobScript>::new();
         for path in own {
-            let commands = [before.clone(), parsed(&path, variables)?].concat();
-            let is_job = |command: &&Command| matches!(command.action, Action::Writes(_) | Action::Query(_));
-            if !matches!(
-                Vec::from_iter(commands.iter().filter(is_job))[..],
-                [Command { action: Action::Writes(_), .. }]
-            ) {
-                return Err(Error::configuration(format!(
-                    "{} must have one INSERT or statement set, and no SELECT",
-                    path.display()
-                ))
-                .with_remedy(
-                    "a file that only defines tables for the others needs a name that begins with _",
-                ));
-            }
-            let name = commands.iter().take_while(|command| !is_job(command)).filter_map(|command| {
-                match &command.action {
-                    Action::Set(Some((key, name))) if key == options::PIPELINE_NAME.key() => {
-                        Some(name.clone())
-                    }
-                    _ => None,
-                }
-            });
-            let name = name
-                .last()
-                .unwrap_or_else(|| path.file_stem().unwrap_or_default().to_string_lossy().into_owned());
+            let (name, texts) =
+                if is_pipeline(&path) { pipeline(&path)? } else { script(&path, &before, variables)? };
             if let Some(other) = jobs.iter().find(|other| other.name == name) {
                 let both = format!("{} and {}", other.path.display(), path.display());
                 return Err(Error::configuration(format!("{both} both start a job named '{name}'")));
             }
-            // Line ends differ from one checkout to the next.
-            let texts = Vec::from_iter(commands.iter().map(|command| command.text.replace("\r\n", "\n")));
             jobs.push(JobScript {
                 path,
                 name,

@@ -35,8 +35,19 @@ fn main() -> ExitCode {
             }
             None if words.get(1).is_some_and(|word| word == "apply") => flott_sql::apply::main(&words[1..]),
             None if words.get(1).is_some_and(|word| word == "python") => flott_sql::python::main(&words[2..]),
+            None if words.get(1).is_some_and(|word| word == "pipeline") => {
+                flott_sql::pipeline::main(&words[2..])
+            }
+            None if words.get(1).is_some_and(|word| word == "verify") => {
+                flott_sql::pipeline::verify::main(&words[1..])
+            }
             None => flott::commands::main_with(
-                &[flott_sql::shell::command(), flott_sql::gateway::command(), flott_sql::apply::command()],
+                &[
+                    flott_sql::shell::command(),
+                    flott_sql::gateway::command(),
+                    flott_sql::apply::command(),
+                    flott_sql::pipeline::verify::command(),
+                ],
                 BUILD,
             ),
         }

@@ -12,6 +12,9 @@ const STEP: Duration = Duration::from_millis(20);
 /// Takes and returns JSON.
 pub(super) async fn sample(request: &str) -> Result<String> {
     let request: SampleRequest = serde_json::from_str(request)?;
+    if request.is_for_tables {
+        return Ok(serde_json::to_string(&flott_dataflow::table_status::answer(&request)?)?);
+    }
     let (watch, end) =
         (Watch::begin(&request)?, Instant::now() + Duration::from_millis(request.wait_ms.min(WAIT_MS_MAX)));
     while !watch.is_full() && Instant::now() < end {

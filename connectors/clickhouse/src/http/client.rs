@@ -48,6 +48,8 @@ const OVERFLOWS: [(&str, &[&str]); 7] = [
     ("timeout_overflow_mode", &["max_execution_time"]),
 ];
 
+/// Its clones share their connections.
+#[derive(Clone)]
 pub struct Client {
     pub server: Arc<Server>,
     pub version: (u32, u32),

@@ -8,8 +8,11 @@ use flott_schema::{Error, Result};
 
 use super::block::{Layout, fresh_token};
 use super::repeatable::is_sharded_at_random;
+use super::version::Scale;
 use crate::http::Client;
-use crate::table::{Address, Table};
+use crate::sql;
+use crate::table::{Address, Table, quoted};
+use crate::types::Kind;
 
 /// How long an overloaded server is waited for, before the usual retries begin.
 const OVERLOAD_PATIENCE: Duration = Duration::from_secs(600);
@@ -43,6 +46,23 @@ impl Target {
     pub fn connect(address: &Address) -> Result<Self> {
         let (client, table) = address.connect()?;
         Ok(Target { client, table, address: address.clone(), described_at: Instant::now() })
+    }
+
+    pub fn with_client(address: &Address, client: Client) -> Result<Self> {
+        Ok(Target {
+            table: address.table(&client)?,
+            client,
+            address: address.clone(),
+            described_at: Instant::now(),
+        })
+    }
+
+    /// The greatest value of a version column.
+    pub fn greatest(&self, column: &str, kind: &Kind, scale: Scale) -> Result<i128> {
+        let (greatest, what) = ([format!("max({})", sql::name(column))], self.address.describe());
+        let mut answer =
+            self.client.select(&what, &greatest, vec![kind.clone()], &quoted(&self.table.engine.table))?;
+        Ok(answer.next_row()?.and_then(|row| scale.number.get(row)?.to_i128()).unwrap_or(0))
     }
 
     /// Reads the definition again if it is older than this. Returns whether it did.

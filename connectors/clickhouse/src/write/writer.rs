@@ -24,8 +24,6 @@ use super::rows::{Encoded, Memory, WAIT_FOR_INSERT, encode};
 use super::target::{JUST_NOW, Target};
 use super::version::{Scale, Versions};
 use super::{TableWrite, dedup};
-use crate::sql;
-use crate::table::quoted;
 
 /// A release with long support that reads `RowBinaryWithDefaults`.
 const DEFAULTS_SINCE: (u32, u32) = (24, 3);
@@ -190,11 +188,8 @@ impl Client {
         let slot = &self.plan.slots[at];
         let is_needed = slot.column.is_none_or(|column| rows.columns()[column].logical_null_count() > 0);
         if let Some(scale) = Scale::of(&slot.kind).filter(|_| is_needed && memory.versions.is_none()) {
-            let greatest = [format!("max({})", sql::name(&self.plan.layout.columns[at].0))];
-            let (what, table) = (self.target.address.describe(), quoted(&self.target.table.engine.table));
-            let mut answer = self.target.client.select(&what, &greatest, vec![slot.kind.clone()], &table)?;
-            let greatest = answer.next_row()?.and_then(|row| scale.number.get(row)?.to_i128());
-            memory.versions = Some(Versions::after(scale, greatest.unwrap_or(0)));
+            let greatest = self.target.greatest(&self.plan.layout.columns[at].0, &slot.kind, scale)?;
+            memory.versions = Some(Versions::after(scale, greatest));
         }
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         memory.versions.iter_mut().for_each(|versions| versions.advance(now.as_nanos() as i128));

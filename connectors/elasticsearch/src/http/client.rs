@@ -68,6 +68,8 @@ impl Answer {
     }
 }
 
+/// Its clones share their connections.
+#[derive(Clone)]
 pub struct Client {
     cluster: Arc<Cluster>,
     agent: Agent,

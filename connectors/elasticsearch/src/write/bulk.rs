@@ -57,7 +57,13 @@ impl Destination for Bulk {
     }
 
     fn connect(&self) -> Result<Box<dyn WriteClient>> {
-        let (mut client, what) = (Client::new(&self.cluster), self.describe());
+        self.connect_with(Client::new(&self.cluster))
+    }
+}
+
+impl Bulk {
+    pub fn connect_with(&self, mut client: Client) -> Result<Box<dyn WriteClient>> {
+        let what = self.describe();
         let has_types = match client.send(&Request::get("/"))? {
             // A user who may only write, or a gateway that passes only some paths.
             Answer { status: 403..=405, .. } => self.expects_version_6,

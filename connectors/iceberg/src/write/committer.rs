@@ -92,7 +92,7 @@ impl GlobalCommitter for Starter {
     }
 }
 
-struct SnapshotCommitter {
+pub struct SnapshotCommitter {
     writing: Arc<Writing>,
     /// Tells the sinks of a job apart.
     sink: u64,
@@ -126,6 +126,17 @@ impl Mark {
 }
 
 impl SnapshotCommitter {
+    /// For a writer that commits by itself.
+    pub fn new(writing: Arc<Writing>) -> Self {
+        SnapshotCommitter {
+            writing,
+            sink: 0,
+            is_first_attempt: true,
+            scratch: std::env::temp_dir(),
+            kept: Mutex::default(),
+        }
+    }
+
     /// A job without checkpoints has run to its end once more.
     fn repeated(&self, table: &Table, last: &str) -> Result<Option<Change>> {
         let what = format!("{table} already has the rows of a job with this id");
@@ -136,7 +147,7 @@ impl SnapshotCommitter {
         Ok(None)
     }
 
-    fn commit_all(&self, id: CommitId, is_restored: bool, written: &[Written]) -> Result<Committed> {
+    pub fn commit_all(&self, id: CommitId, is_restored: bool, written: &[Written]) -> Result<Committed> {
         let (writing, stop) = (&*self.writing, Stop::default());
         let (table, index) = &mut *self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let table = match table {

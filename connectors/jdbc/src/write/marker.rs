@@ -13,7 +13,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use crate::driver::Connection;
 use crate::table::quoted;
 
-const NAME: &str = "flott_checkpoints";
+pub const NAME: &str = "flott_checkpoints";
 const COLUMNS: &str = "sink CHAR(32) NOT NULL PRIMARY KEY, job CHAR(32) NOT NULL, attempt CHAR(32) NOT NULL, \
     checkpoint_id BIGINT NOT NULL, commits BIGINT NOT NULL, committed_ms BIGINT NOT NULL";
 /// Of the row of a sink that writes nothing, such as that of an ended job.
@@ -29,8 +29,12 @@ pub struct Attempt {
 
 impl Attempt {
     pub fn of(ctx: &OperatorContext) -> Self {
-        let (job, random) = (ctx.task.job.0, || u128::from(RandomState::new().hash_one(std::process::id())));
-        Attempt { job, sink: task_id(ctx), id: random() << 64 | random() }
+        Attempt::new(ctx.task.job.0, task_id(ctx))
+    }
+
+    pub fn new(job: u128, sink: u128) -> Self {
+        let random = || u128::from(RandomState::new().hash_one(std::process::id()));
+        Attempt { job, sink, id: random() << 64 | random() }
     }
 }
 
@@ -103,6 +107,15 @@ impl Marker {
         connection
             .execute(&format!("UPDATE {} SET commits = commits + 1 WHERE sink = '{sink:032x}'", self.name))
             .map(drop)
+    }
+
+    /// The number that the sink has last committed with.
+    pub fn get(&self, connection: &mut dyn Connection) -> Result<u64> {
+        let rows = connection.query(&format!(
+            "SELECT checkpoint_id FROM {} WHERE sink = '{:032x}'",
+            self.name, self.attempt.sink
+        ))?;
+        Ok(rows.into_iter().flatten().flatten().find_map(|number| number.parse().ok()).unwrap_or(0))
     }
 
     fn insert(&self, connection: &mut dyn Connection, checkpoint: u64) -> Result<u64> {

@@ -15,7 +15,7 @@ use super::schema::{Alteration, Definition, Layout, Scope, Statement, TableName,
 use super::server::Server;
 use crate::client::quote;
 
-const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
+pub const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
 
 /// A table of the server.
 pub struct Listed {

@@ -1,6 +1,7 @@
 //! The check at the start. One error names all that is missing, each with its remedy.
 
 use flott_cdc::{Capture, Problems, Startup, Table};
+use flott_connector_base::retry::Stop;
 use flott_dataflow::notices;
 use flott_schema::{ErrorKind, Result};
 use flott_types::{Type, ZoneId};
@@ -14,13 +15,16 @@ use crate::values::{Mapping, Reading, ZeroDates};
 
 pub fn check(server: &mut Server, capture: &Capture<MySql>, all: &[Listed]) -> Result<()> {
     let progress = capture.output.progress();
-    let mut problems = Problems::default();
-    let current = server.connection.query("SELECT CURRENT_USER()")?;
-    let (user, host) = current.first().and_then(|row| row.text(0).rsplit_once('@')).unwrap_or_default();
-    let user = format!("{}@{}", quote::text(user), quote::text(host));
+    // A pipeline starts its capture anew after each migration, and has just read the tables.
+    if capture.tables[0].follower.is_some() && progress.position.is_some() {
+        return Ok(());
+    }
+    let (mut problems, user) = (Problems::default(), user(server)?);
     if capture.startup() != Startup::Snapshot {
         settings(server, &mut problems);
-        replication(server, capture, all, &user, &mut problems)?;
+        let selected = capture.tables.iter().flat_map(|scan| catalog::selected(scan, all));
+        let databases = Vec::from_iter(selected.map(|listed| &*listed.name.database));
+        replication(server, &databases, &user, capture.output.stop(), &mut problems)?;
         warn_of_cascades(server, capture, all)?;
     }
     for scan in &capture.tables {
@@ -40,7 +44,14 @@ pub fn check(server: &mut Server, capture: &Capture<MySql>, all: &[Listed]) -> R
     problems.check(server.name())
 }
 
-fn settings(server: &Server, problems: &mut Problems) {
+/// As in `GRANT`.
+pub fn user(server: &mut Server) -> Result<String> {
+    let current = server.connection.query("SELECT CURRENT_USER()")?;
+    let (user, host) = current.first().and_then(|row| row.text(0).rsplit_once('@')).unwrap_or_default();
+    Ok(format!("{}@{}", quote::text(user), quote::text(host)))
+}
+
+pub fn settings(server: &Server, problems: &mut Problems) {
     if server.variable("log_bin") != "ON" {
         problems.add("the binary log is off", "start the server with --log-bin --server-id=1");
     }
@@ -70,11 +81,11 @@ fn settings(server: &Server, problems: &mut Problems) {
 }
 
 /// Rights are tried, since roles and wildcards hide them in `SHOW GRANTS`.
-fn replication(
+pub fn replication(
     server: &mut Server,
-    capture: &Capture<MySql>,
-    all: &[Listed],
+    databases: &[&str],
     user: &str,
+    stop: &Stop,
     problems: &mut Problems,
 ) -> Result<()> {
     let is_denied = |code| matches!(code, Some(1045 | 1227));
@@ -85,13 +96,12 @@ fn replication(
     if is_denied(server.connection.error_code()) {
         lacks("REPLICATION CLIENT");
     }
-    let mut dump = Dump::open(server, &server.at("no such file", 0), false, capture.output.stop())?;
+    let mut dump = Dump::open(server, &server.at("no such file", 0), false, stop)?;
     if dump.next_event().is_err() && is_denied(dump.error_code()) {
         lacks("REPLICATION SLAVE");
     }
     let Some(status) = status else { return Ok(()) };
-    for listed in capture.tables.iter().flat_map(|scan| catalog::selected(scan, all)) {
-        let database = &listed.name.database;
+    for &database in databases {
         let lists = |at| status.text(at).split(',').any(|name| name == database);
         if if status.text(2).is_empty() { lists(3) } else { !lists(2) } {
             problems.add(

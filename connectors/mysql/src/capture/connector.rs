@@ -112,6 +112,7 @@ impl Database for MySql {
             chunk_column: options.text(CHUNK_COLUMN).map(|name| name.trim_matches(['`', ' ']).into()),
             checkpoint_wait: options.duration("scan.startup.checkpoint-wait")?.unwrap_or_default(),
             start: start(options)?,
+            url,
         })
     }
 

@@ -215,7 +215,8 @@ impl Dump {
                 "{}; {}",
                 error.message(),
                 gone("the server", &self.start).message()
-            )),
+            ))
+            .about(flott_cdc::LOST_LOG),
             _ => error,
         }
     }
@@ -243,6 +244,7 @@ pub fn gone(server: &str, position: &str) -> Error {
     Error::configuration(format!(
         "the binary log of {server} does not reach back to {position}: it was purged or reset, or never had it; {START_ANEW}, and raise binlog_expire_logs_seconds"
     ))
+    .about(flott_cdc::LOST_LOG)
 }
 
 #[cold]

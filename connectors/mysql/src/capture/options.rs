@@ -13,6 +13,8 @@ pub struct MySql;
 #[derive(Clone)]
 pub struct Settings {
     pub login: client::Settings,
+    /// The same login, for `jdbc`.
+    pub url: flott_jdbc::Url,
     pub zone: Option<ZoneId>,
     pub zero_dates: ZeroDates,
     pub chunk_column: Option<String>,

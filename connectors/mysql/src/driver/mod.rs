@@ -6,6 +6,7 @@
 mod connection;
 mod constraints;
 mod literals;
+mod mirror;
 mod reads;
 mod session;
 mod tables;
@@ -13,4 +14,5 @@ mod url;
 mod writes;
 
 pub use connection::{driver, jdbc};
+pub use mirror::{dialect, portable_field};
 pub use url::{settings, zero_dates};

@@ -71,8 +71,8 @@ pub struct FoundColumn {
     pub is_generated: bool,
     /// A generated column that is not stored.
     pub is_virtual: bool,
-    number: i16,
-    is_not_null: bool,
+    pub number: i16,
+    pub is_not_null: bool,
     order: Order,
 }
 
@@ -151,11 +151,21 @@ impl Found {
 
 impl Catalog {
     pub fn read(connection: &mut Connection, scans: &[Table]) -> Result<Self> {
+        Self::read_some(connection, scans, &|_, _| true)
+    }
+
+    /// `is_wanted` gets the schema and the name of each table.
+    pub fn read_some(
+        connection: &mut Connection,
+        scans: &[Table],
+        is_wanted: &dyn Fn(&str, &str) -> bool,
+    ) -> Result<Self> {
         let sql = "SELECT c.oid, nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
             WHERE relkind IN ('r', 'p') AND relpersistence <> 't' \
             AND nspname NOT IN ('pg_catalog', 'information_schema') ORDER BY 2, 3";
         let listed = |mut row: Fields| Ok((row.parsed::<u32>()?, row.text(), row.text()));
-        let all = rows(connection, sql)?.into_iter().map(listed).collect::<Result<Vec<_>>>()?;
+        let mut all = rows(connection, sql)?.into_iter().map(listed).collect::<Result<Vec<_>>>()?;
+        all.retain(|(_, schema, name)| is_wanted(schema, name));
         let mut catalog = Catalog { tables: BTreeMap::new(), matches: Vec::new() };
         for (at, scan) in scans.iter().enumerate() {
             for (oid, schema, name) in scan.select(&all, |(_, schema, name)| (schema, name)) {

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flott_cdc::{Batches, Origin, RowChange};
+use flott_cdc::{Batches, Event, Origin, RowChange};
 use flott_connector_base::columns::Builder;
 use flott_connector_base::retry::transient;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::catalog::{Catalog, row};
+use super::follow::logged;
 use super::ghosts::{Ghost, Ghosts};
 use super::layout::{Columns, Layout, check_swap, check_widening};
 use super::options::Capture;
@@ -215,12 +216,14 @@ impl<'a> Changes<'a> {
             let declared = scans[scan].primary_key.iter().filter_map(|at| scans[scan].position(*at, names()));
             let declared_key: Vec<_> = declared.collect();
             let identity = relation.identity.iter().filter_map(|name| names().position(|one| one == name));
+            let columns = || attributes.iter().map(|column| (column.name.clone(), logged(column))).collect();
+            let is_followed = scans[scan].report(|| Event::Columns(columns()));
             layouts.push(self.layouts.len());
             self.layouts.push(Layout {
                 table: at,
                 scan,
                 columns: Columns::new(&scans[scan], table, &origin, &attributes, control)?,
-                is_adopted: false,
+                is_adopted: is_followed,
                 row_key: if relation.has_full_identity { declared_key.clone() } else { identity.collect() },
                 declared_key,
                 chunk_key: table
@@ -294,6 +297,9 @@ impl<'a> Changes<'a> {
         // The identity may have been another for only a moment, which no look at the catalog sees.
         let logs_key = || self.described[&self.tables[layout.table].oid].logs_key(layout);
         if lacks_old && !((scan.is_upsert || scan.is_copied) && logs_key()) {
+            if scan.report(|| Event::Doubt("the log lacks the old row of a change".into())) {
+                return Ok(());
+            }
             return Err(Error::configuration(format!(
                 "the log lacks the old row of a change of the table {}",
                 layout.origin

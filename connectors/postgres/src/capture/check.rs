@@ -102,7 +102,7 @@ pub fn heirs(scans: &[Table], catalog: &Catalog, problems: &mut Problems) -> Vec
     warnings
 }
 
-fn rights(table: &Found, user: &str, problems: &mut Problems) {
+pub fn rights(table: &Found, user: &str, problems: &mut Problems) {
     let (shown, schema) = (table.shown(), quote_name(&table.schema));
     if !table.is_schema_usable {
         let problem = format!("the role may not use the schema '{}'", table.schema);

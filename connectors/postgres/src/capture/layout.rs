@@ -41,6 +41,9 @@ impl Columns {
                 Ok(Err(format!("the column '{name}' of the table {origin} {why}, or {START_ANEW}")))
             };
             let Some(position) = scan.position(declared, attributes.iter().map(|one| &*one.name)) else {
+                if scan.follower.is_some() {
+                    continue;
+                }
                 return unfit(
                     "is not in the log, as when it was dropped or renamed; remove it from the query",
                 );
@@ -48,6 +51,9 @@ impl Columns {
             let kind = Kind::of(connection, attributes[position].oid)?;
             let kind = if table.keeps_padding { kind.with_padding() } else { kind };
             let Some(decoder) = Decoder::new(&kind, &column.ty, scan.zone) else {
+                if scan.follower.is_some() {
+                    continue;
+                }
                 return unfit(&format!(
                     "has a new type, which is no {}; remove it from the query",
                     column.ty

@@ -94,9 +94,9 @@ pub fn read(
             capture.output.stop().check()?;
             stream.tell()?;
         }
-        if now - watched_at >= session.watch.interval(session.settings.watch_interval)
-            && !stream.is_suspicious
-        {
+        let is_asked = capture.tables[0].follower.as_ref().is_some_and(|follower| follower.wants_look());
+        let is_due = is_asked || now - watched_at >= session.watch.interval(session.settings.watch_interval);
+        if is_due && !stream.is_suspicious {
             let has_changed = session.watch.look(capture, &mut stream.changes.control, catalog, &slot);
             match has_changed.and_then(|has_changed| if has_changed { Ok(true) } else { stream.look(&oids) })
             {

@@ -5,6 +5,7 @@
 //! and `changes` turns them into rows by the `layout` of their table. `progress` is what checkpoints hold, with the `chunks`
 //! that were read. `ghosts` removes what a failed attempt has left in sinks. `reselect` reads large values that the log lacks.
 //! `watch` looks for what the log does not show. If a table's `fingerprint` changes, `verify` compares its rows with those sent.
+//! `follow` describes the database to a pipeline.
 //!
 //! A change is dropped if its transaction is visible in the snapshot that read its key. The slot is confirmed only up to
 //! a completed checkpoint.
@@ -15,6 +16,7 @@ mod check;
 mod chunks;
 mod connector;
 mod fingerprint;
+mod follow;
 mod ghosts;
 mod key;
 mod layout;
@@ -31,3 +33,4 @@ mod verify;
 mod watch;
 
 pub use connector::cdc;
+pub use follow::upstream;

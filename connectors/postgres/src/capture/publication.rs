@@ -157,6 +157,22 @@ impl Publication {
             .map(drop)
     }
 
+    /// Takes out the tables that are no longer read. One that has lost its key would refuse its updates.
+    pub fn prune(&self, connection: &mut Connection, catalog: &Catalog) -> Result<()> {
+        let others = self.tables.keys().filter(|oid| self.is_ours() && !catalog.tables.contains_key(oid));
+        for oid in others {
+            let table =
+                row(connection, &format!("SELECT oid::regclass FROM pg_class WHERE oid = {oid}"))?.text();
+            if !table.is_empty() {
+                connection.execute(&format!(
+                    "ALTER PUBLICATION {} DROP TABLE ONLY {table}",
+                    quote_name(&self.name)
+                ))?;
+            }
+        }
+        Ok(())
+    }
+
     pub fn check(&self, catalog: &Catalog, may_publish: bool, problems: &mut Problems) {
         self.check_settings(catalog, problems);
         // `check::changes` names a missing identity.

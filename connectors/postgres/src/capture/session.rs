@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use flott_cdc::{Problems, Startup, Table};
+use flott_cdc::{Event, LOST_LOG, Problems, Startup, Table};
 use flott_connector_base::retry::{Backoff, Retry, transient};
 use flott_schema::{Error, ErrorKind, Result};
 
@@ -254,7 +254,13 @@ impl<'a> Session<'a> {
         let mut tables = self.tables(catalog, &progress, self.may_repeat && found.is_some())?;
         let is_unpublished =
             |table: &&Captured| catalog.tables.contains_key(&table.oid) && !publication.has(table.oid);
-        if let Some(table) = progress.tables.iter().find(is_unpublished) {
+        let is_reported = |table: &Captured| {
+            let mut scans = capture.tables.iter().filter(|scan| scan.id == table.scan);
+            // A pipeline may have given up the scan.
+            let doubt = || Event::Doubt("it was taken out of its publication".into());
+            capture.tables[0].follower.is_some() && scans.all(|scan| scan.report(doubt))
+        };
+        if let Some(table) = progress.tables.iter().filter(is_unpublished).find(|table| !is_reported(table)) {
             return Err(Error::configuration(format!(
                 "the table '{}' was removed from the publication '{}', so its changes are lost; {START_ANEW}",
                 table.name, publication.name
@@ -268,6 +274,10 @@ impl<'a> Session<'a> {
             self.temporary_publication = Some(publication.name.clone());
         }
         publication.complete(control, catalog)?;
+        let is_followed = capture.tables[0].follower.is_some();
+        if is_followed && self.settings.may_publish && self.settings.publication.is_none() {
+            publication.prune(control, catalog)?;
+        }
         let fingerprints =
             fingerprint::read(control, &Vec::from_iter(catalog.tables.keys().copied()), &publication.name)?;
         for table in tables.iter_mut().filter(|table| table.fingerprint.is_none()) {
@@ -277,7 +287,8 @@ impl<'a> Session<'a> {
         }
         progress.digests = capture.tables.iter().map(|scan| digest(scan, &progress)).collect();
         let known: BTreeSet<_> = progress.tables.iter().map(|table| (&table.scan, table.oid)).collect();
-        if tables.iter().any(|table| !known.contains(&(&table.scan, table.oid))) {
+        // A pipeline waits before it reads each table, while the others go on.
+        if !is_followed && tables.iter().any(|table| !known.contains(&(&table.scan, table.oid))) {
             slot::await_writers(control, capture.output.stop())?;
         }
         if progress.slot.is_none() {
@@ -356,7 +367,7 @@ impl<'a> Session<'a> {
         from: Lsn,
     ) -> Result<()> {
         let name = &slot.name;
-        let refuse = |why: String| Err(Error::configuration(format!("{why}; {START_ANEW}")));
+        let refuse = |why: String| Err(Error::configuration(format!("{why}; {START_ANEW}")).about(LOST_LOG));
         let found = match found {
             _ if slot.is_temporary => {
                 return refuse("the job took no checkpoints, so its slot has ended with it".into());

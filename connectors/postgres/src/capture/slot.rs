@@ -18,7 +18,7 @@ pub const START_ANEW: &str =
 /// A slot as the server has it. Names of slots need no quoting.
 pub struct FoundSlot {
     is_usable: bool,
-    is_lost: bool,
+    pub is_lost: bool,
     /// `None` while it is being made.
     confirmed: Option<Lsn>,
     /// The process that reads it, and its `application_name`.
@@ -111,6 +111,7 @@ impl FoundSlot {
             confirmed if confirmed <= from => Ok(()),
             confirmed => Err(Error::configuration(format!("the slot '{name}' is at {confirmed}, but the job needs the changes from \
                  {from}: its checkpoint or savepoint is not the latest, or the slot was made anew or read by another job"))
+                .about(flott_cdc::LOST_LOG)
                 .with_remedy(format!("restore the latest, or {START_ANEW}"))),
         }
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use flott_cdc::{Batches, Origin, RowChange, Table};
+use flott_cdc::{Batches, Event, Origin, RowChange, Table};
 use flott_connector_base::retry::transient;
 use flott_dataflow::notices;
 use flott_schema::{Error, Result};
@@ -70,6 +70,10 @@ impl Look {
                 && progress.tables.iter().filter(|other| other.scan == table.scan).all(is_read);
             if let Some(before) = before {
                 for suspicion in before.compare(now, table.oid, scan, control)? {
+                    if scan.follower.is_some() {
+                        report(scan, suspicion, before, now);
+                        continue;
+                    }
                     look.note((at, scan, &capture.settings[at]), &table.name, suspicion, can_compare, slot)?;
                 }
             }
@@ -202,6 +206,22 @@ impl Look {
             "and its rows now differ from those that the job has read",
             self.needs[&at].has_lost_rows,
         ))
+    }
+}
+
+/// A pipeline reads the table again, unless it has only lost partitions.
+fn report(
+    scan: &Table,
+    Suspicion { cause, kind, is_routine, .. }: Suspicion,
+    before: &Fingerprint,
+    now: &Fingerprint,
+) {
+    let has_lost_rows = kind == Kind::LostRows && !is_routine;
+    if has_lost_rows {
+        scan.report(|| Event::Emptied(cause.clone()));
+    }
+    if !has_lost_rows || now.files.keys().any(|part| !before.files.contains_key(part)) {
+        scan.report(|| if kind == Kind::Values { Event::Rewritten(cause) } else { Event::Doubt(cause) });
     }
 }
 

@@ -125,6 +125,8 @@ async fn now(
         Route::UpgradeBasis(job) => upgrades::basis(api, *job, asked).await,
         Route::Rollback(job) => upgrades::roll_back(api, *job, asked).await,
         Route::Rows(job) => rows::sample(api, *job, &asked.parameters).await,
+        Route::Tables(job) => rows::tables(api, *job, &asked.parameters, false).await,
+        Route::Resync(job) => rows::tables(api, *job, &asked.parameters, true).await,
         Route::DrainWorker(name) => workers::drain(api, name, asked).await,
         Route::Job(job, part) => jobs::job(api, *job, *part, &asked.parameters).await,
         Route::Snapshots(job, part) => checkpoints::snapshots(api, *job, *part, asked).await,

@@ -1,4 +1,4 @@
-//! A sample of the rows that an operator of a SQL job emits, from all its workers.
+//! Rows from all workers of a job: a sample of what a SQL operator emits, or the status of a pipeline's tables.
 
 use std::collections::BTreeSet;
 
@@ -37,28 +37,8 @@ pub(super) async fn sample(api: &Api, job: JobId, parameters: &Parameters) -> Re
     }
     let [wanted, filter] =
         ["operator", "filter"].map(|name| parameters.get(name).unwrap_or_default().to_string());
-    let name = wanted.clone();
-    let found = of_job(api, job, move |_, record| {
-        let tasks = record.vertices().iter().flat_map(|vertex| vertex.tasks());
-        let running = tasks.filter(|task| task.state() == TaskState::Running);
-        let workers = BTreeSet::from_iter(running.filter_map(|task| Some(task.slot()?.worker)));
-        (candidates(record.graph(), &name), workers, record.state())
-    });
-    let (names, workers, state) = found.await?;
-    if workers.is_empty() {
-        return Err(ApiError::new(
-            StatusCode::CONFLICT,
-            format!("Job {job} is {}, and none of its tasks runs.", state.word()),
-        ));
-    }
-    let request = serde_json::json!(SampleRequest { names, filter, limit, wait_ms }).to_string();
-    let asked = workers.iter().map(|worker| api.services.workers.sample_rows(*worker, job, request.clone()));
-    let mut sample = RowSample::default();
-    for answer in join_all(asked).await {
-        let part = answer.and_then(|text| Ok(serde_json::from_str(&text)?));
-        // Not 503, which clients take for an election.
-        sample.merge(part.map_err(|error| ApiError::new(StatusCode::BAD_GATEWAY, error.to_string()))?, limit);
-    }
+    let request = SampleRequest { filter, limit, wait_ms, ..SampleRequest::default() };
+    let mut sample = ask_workers(api, job, wanted.clone(), request).await?;
     sample.operators.sort_by_key(|name| {
         name.rsplit_once('[').and_then(|(_, at)| at.trim_end_matches(']').parse::<usize>().ok())
     });
@@ -73,4 +53,57 @@ pub(super) async fn sample(api: &Api, job: JobId, parameters: &Parameters) -> Re
         ))),
         _ => Ok(super::json(&sample)),
     }
+}
+
+/// `GET /jobs/:jobid/tables`, or with `resyncs`, `POST /jobs/:jobid/resync`.
+pub(super) async fn tables(
+    api: &Api,
+    job: JobId,
+    parameters: &Parameters,
+    resyncs: bool,
+) -> Result<HttpResponse, ApiError> {
+    let resync = parameters.get("table").filter(|_| resyncs).map(String::from);
+    if resyncs && resync.is_none() {
+        return Err(ApiError::bad_request("Name the table to read again, as in ?table=shop.orders."));
+    }
+    let filter = parameters.get("filter").unwrap_or_default().into();
+    let request =
+        SampleRequest { filter, limit: ROWS_MAX, is_for_tables: true, resync, ..SampleRequest::default() };
+    match ask_workers(api, job, String::new(), request).await? {
+        status if status.operator.is_empty() => {
+            Err(ApiError::not_found(format!("Job {job} runs no pipeline of tables, or is still starting.")))
+        }
+        status => Ok(super::json(&status)),
+    }
+}
+
+/// `name` is that of an operator or a vertex.
+async fn ask_workers(
+    api: &Api,
+    job: JobId,
+    name: String,
+    request: SampleRequest,
+) -> Result<RowSample, ApiError> {
+    let found = of_job(api, job, move |_, record| {
+        let tasks = record.vertices().iter().flat_map(|vertex| vertex.tasks());
+        let running = tasks.filter(|task| task.state() == TaskState::Running);
+        let workers = BTreeSet::from_iter(running.filter_map(|task| Some(task.slot()?.worker)));
+        (candidates(record.graph(), &name), workers, record.state())
+    });
+    let (names, workers, state) = found.await?;
+    if workers.is_empty() {
+        return Err(ApiError::new(
+            StatusCode::CONFLICT,
+            format!("Job {job} is {}, and none of its tasks runs.", state.word()),
+        ));
+    }
+    let (limit, request) = (request.limit, serde_json::json!(SampleRequest { names, ..request }).to_string());
+    let asked = workers.iter().map(|worker| api.services.workers.sample_rows(*worker, job, request.clone()));
+    let mut sample = RowSample::default();
+    for answer in join_all(asked).await {
+        let part = answer.and_then(|text| Ok(serde_json::from_str(&text)?));
+        // Not 503, which clients take for an election.
+        sample.merge(part.map_err(|error| ApiError::new(StatusCode::BAD_GATEWAY, error.to_string()))?, limit);
+    }
+    Ok(sample)
 }

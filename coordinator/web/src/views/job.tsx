@@ -21,6 +21,7 @@ import { Settings } from './settings';
 import { Sql } from './sql';
 import { Subtasks } from './subtasks';
 import { Suspects } from './suspects';
+import { Tables } from './tables';
 import { Trends } from './trends';
 import { Vertices } from './vertices';
 
@@ -34,6 +35,7 @@ const TABS: [string, string][] = [
   ['', 'Graph'],
   ['sql', 'SQL'],
   ['rows', 'Rows'],
+  ['tables', 'Tables'],
   ['latency', 'Latency'],
   ['flames', 'Flame graph'],
   ['checkpoints', 'Checkpoints'],
@@ -62,7 +64,9 @@ export function Job({ id, query, config }: Properties) {
   const { data: job, error } = usePoll<JobDetail>(path);
   const figures = usePoll<Figures>(job && !isOver(job.state) ? `${path}/figures` : null).data;
   const health = usePoll<Health>(`jobs/health?jobs=${encodeURIComponent(id)}`).data;
-  const sql = usePoll<JobConfig>(`${path}/config`, 20).data?.sql;
+  const settings = usePoll<JobConfig>(`${path}/config`, 20).data;
+  const sql = settings?.sql;
+  const offers: Record<string, boolean> = { sql: !!sql, rows: !!sql, tables: !!settings?.['execution-config']['user-config']['copies-tables'] };
   if (!job) return <Loading error={error} />;
   const view = query.get('view') ?? '';
   const vertex = job.vertices.find(vertex => vertex.id === query.get('vertex'));
@@ -95,7 +99,7 @@ export function Job({ id, query, config }: Properties) {
         <Figure name="id" value={<code>{job.jid}</code>} />
       </p>
       <nav class="tabs" aria-label="Of this job">
-        {TABS.filter(([name]) => !['sql', 'rows'].includes(name) || sql).map(([name, text]) => (
+        {TABS.filter(([name]) => offers[name] ?? true).map(([name, text]) => (
           <a key={name} href={to(['jobs', id], { view: name, vertex: name === 'flames' ? (vertex?.id ?? figures?.bottleneck ?? undefined) : undefined })} aria-current={view === name ? 'page' : undefined}>
             {text}
           </a>
@@ -112,6 +116,8 @@ export function Job({ id, query, config }: Properties) {
         return sql && <Sql job={job} sql={sql} />;
       case 'rows':
         return <Rows key={path} path={path} />;
+      case 'tables':
+        return <Tables key={path} path={path} />;
       case 'latency':
         return <Latency job={job} figures={figures} />;
       case 'flames': {

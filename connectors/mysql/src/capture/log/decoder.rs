@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use flott_cdc::{Batches, Capture, Origin, RowChange};
+use flott_cdc::{Batches, Capture, Event, Origin, RowChange};
 use flott_connector_base::columns::Builder;
 use flott_dataflow::notices;
 use flott_schema::{Error, ErrorKind, Result};
@@ -102,10 +102,23 @@ impl Decoder {
         };
         let (table, names) = (&capture.tables[scan], described.iter().map(|column| &*column.name));
         let (mut columns, mut declared_key) = (Vec::new(), Vec::new());
+        // MariaDB's hidden hashes have no name.
+        let logged = names.clone().filter(|name| !name.is_empty() && !name.starts_with("DB_ROW_HASH_"));
+        let is_followed =
+            table.report(|| Event::Columns(logged.map(|name| (name.into(), String::new())).collect()));
         for (at, declared) in table.columns.iter().enumerate().filter(|(_, column)| column.ty != Type::Null) {
-            let form = form(table.position(at, names.clone()), &declared.name)?;
+            let found = table.position(at, names.clone());
+            if found.is_none() && is_followed {
+                continue;
+            }
+            let form = form(found, &declared.name)?;
             let mapping =
                 charsets::mapping(&capture.settings[0].login, &described[form.at], &declared.ty, reading);
+            if mapping.as_ref().is_err_and(|error| error.kind() != ErrorKind::Io)
+                && table.report(|| Event::Doubt(format!("its column '{}' had another type", declared.name)))
+            {
+                continue;
+            }
             columns.push((at, form, mapping.map_err(|error| error.at(format!("table {origin}")))?));
             declared_key.extend(table.primary_key.contains(&at).then_some(form.at));
         }

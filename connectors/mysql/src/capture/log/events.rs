@@ -182,7 +182,8 @@ impl<'a> Log<'a> {
                 return Err(Error::configuration(format!(
                     "the server has noted after {} that changes are missing from its log; {START_ANEW}",
                     self.position()
-                )));
+                ))
+                .about(flott_cdc::LOST_LOG));
             }
             Event::Unknown => {
                 return Err(Error::configuration(format!(

@@ -55,6 +55,9 @@ impl Log<'_> {
             definition => {
                 // The rows before it must reach the job even if this fails it.
                 self.send()?;
+                if self.is_followed() {
+                    self.report_statement(&definition, is_lenient);
+                }
                 self.define(definition, is_lenient)?;
                 self.tables.tidy(true);
             }
@@ -62,12 +65,18 @@ impl Log<'_> {
         if self.open.as_ref().is_some_and(|open| open.has_begun) { Ok(()) } else { self.commit() }
     }
 
-    /// The scans that may have sent rows of a table, or are about to.
+    /// The scans that may have sent rows of a table, or are about to. Those of a pipeline get reports instead.
     fn readers(&self, name: &TableName) -> Vec<usize> {
-        if self.outbox.progress.skips_before_ms.is_some() { Vec::new() } else { self.scans_of(name) }
+        let is_exempt = self.outbox.progress.skips_before_ms.is_some() || self.is_followed();
+        if is_exempt { Vec::new() } else { self.scans_of(name) }
     }
 
     fn refuse_write(&mut self, tables: &[TableName]) -> Result<()> {
+        if self.is_followed() {
+            tables
+                .iter()
+                .for_each(|name| self.doubt(name, "a change was logged as a statement, without its rows"));
+        }
         let Some(name) = tables.iter().find(|name| !self.readers(name).is_empty()) else { return Ok(()) };
         Err(Error::configuration(format!(
             "a change of '{name}' after {} was logged as a statement, without its rows; every session that writes it needs binlog_format = ROW; then {START_ANEW}",
@@ -273,7 +282,7 @@ impl Log<'_> {
                     |name| before.copied(&scan.id, name).is_some_and(|copied| *copied != Copied::Nothing);
                 let is_kept =
                     pairs.iter().any(|(old, new)| old == to && catalog::captures(scan, before, new));
-                if has_rows(to) && !is_kept {
+                if has_rows(to) && !is_kept && scan.follower.is_none() {
                     if is_copy_of_tool(&from.table) || has_rows(from) {
                         notices::say(&format!(
                             "'{from}' has taken the name of '{to}', and is taken to have the same rows"

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use flott_cdc::Origin;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 use super::super::binlog::table_map::{self, Stored};
 use super::super::catalog::{self, captures};
@@ -53,11 +53,17 @@ impl Log<'_> {
         let Some((database, table, rest)) = table_map::names(body) else { return Ok(None) };
         let (name, capture) =
             (TableName { database: database.into(), table: table.into() }, self.outbox.capture);
-        let (scans, mut columns, mut readers) = (self.scans_of(&name), Vec::new(), Vec::new());
+        let (mut scans, mut columns, mut readers) = (self.scans_of(&name), Vec::new(), Vec::new());
         if !scans.is_empty() {
             let Some(stored) = table_map::columns(rest, self.server.is_mariadb) else { return Ok(None) };
             columns = stored;
-            self.identify(&name, &columns)?;
+            match self.identify(&name, &columns) {
+                Err(error) if error.code() == ErrorCode::IncompatibleState && self.is_followed() => {
+                    self.doubt(&name, "the log does not name the columns that it had");
+                    scans.clear();
+                }
+                identified => identified?,
+            }
             if !self.outbox.progress.layouts.contains_key(&name) {
                 Arc::make_mut(&mut self.outbox.progress.layouts).entry(name.clone()).or_default();
             }
@@ -135,6 +141,7 @@ impl Log<'_> {
         Err(Error::configuration(format!(
             "the log does not name the columns of '{name}', and they have changed since {}; SET GLOBAL binlog_row_metadata = FULL, then {START_ANEW}",
             self.position()
-        )))
+        ))
+        .with_code(ErrorCode::IncompatibleState))
     }
 }

@@ -61,6 +61,8 @@ pub enum Alteration {
         column: Definition,
         place: Place,
         if_missing: bool,
+        /// Whether the rows that are there may get another value than NULL.
+        is_filled: bool,
     },
     Change {
         old: String,
@@ -278,7 +280,14 @@ impl Scope<'_> {
             let parts = words.group().unwrap_or(words).list().into_iter();
             let add = |mut part: Words<'_>| {
                 let (column, place) = definition(part.name()?, part)?;
-                Some(Alteration::Add { column, place, if_missing })
+                let gives_value = |at: usize| {
+                    let mut rest = Words(&part.0[at..]);
+                    !rest.eat("DEFAULT NULL") && rest.eat_any(&["DEFAULT", "AS"])
+                };
+                // By an old setting, a `TIMESTAMP` has a default without saying so.
+                let is_filled =
+                    !column.may_be_null || column.ty == "timestamp" || (0..part.0.len()).any(gives_value);
+                Some(Alteration::Add { column, place, if_missing, is_filled })
             };
             return parts.filter(|part| !{ *part }.eat_any(NOT_COLUMNS)).map(add).collect();
         } else if words.eat("DROP") {

@@ -1,0 +1,226 @@
+//! A database as the target of a pipeline. The changes of all tables commit together.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use flott_connector_base::columns::Cells;
+use flott_connector_base::mirror::{
+    Attempt, Ddl, Described, Field, Layout, Mirror, MirrorClient, Origin, Prepared, TableName, Traits,
+};
+use flott_connector_base::options::Options;
+use flott_connector_base::scan::QuerySource;
+use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::{ErrorKind, Result};
+use flott_types::connector::{Lookup, TableInfo};
+use flott_types::{Column, Type, ZoneId};
+
+use super::TableWrite;
+use super::keyed::Keyed;
+pub use super::marker::NAME as MARKER_TABLE;
+use super::marker::{self, Marker};
+use crate::read::TableScan;
+use crate::table::Table;
+use crate::{Connection, Driver, Server, ServerColumn, Url, Values, choose_driver, options};
+
+/// Of one statement.
+const ROWS_MAX: usize = 10_000;
+
+/// The names, types and DDL of a kind of database. Its methods are those of [`Mirror`] and [`MirrorClient`].
+pub trait Dialect: Send + Sync {
+    fn driver(&self) -> Arc<dyn Driver>;
+    fn traits(&self) -> Traits;
+    fn name(&self, url: &Url, name: &TableName, is_routed: bool) -> Result<(TableName, String)>;
+    fn stored(&self, field: &Field, key_parts: usize) -> Result<(Field, Option<&'static str>)>;
+    /// With a type that loses nothing.
+    fn field(&self, column: &ServerColumn) -> Field;
+    fn comment(&self, connection: &mut dyn Connection, name: &TableName) -> Result<String>;
+    fn obstacle(&self, connection: &mut dyn Connection, name: &TableName) -> Result<Option<String>>;
+    fn statements(&self, connection: &mut dyn Connection, name: &TableName, ddl: &Ddl)
+    -> Result<Vec<String>>;
+    /// Where the pipeline's own table is to be, unless beside one of its targets.
+    fn home(&self, url: &Url) -> Option<String>;
+}
+
+/// The first value of a result; empty for a null, or without a row.
+pub fn first_value(connection: &mut dyn Connection, sql: &str) -> Result<String> {
+    Ok(connection.query(sql)?.into_iter().flatten().next().flatten().unwrap_or_default())
+}
+
+fn declared(layout: &Layout, options: &BTreeMap<String, String>) -> TableInfo {
+    let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
+    layout.declared(
+        options,
+        &[("table-name", &format!("{}.{}", quoted(&layout.name.schema), quoted(&layout.name.table)))],
+    )
+}
+
+/// The rows of a table, in parts.
+pub fn query(driver: &dyn Driver, url: &Url, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
+    let info =
+        declared(&Layout { name: name.clone(), columns: columns.into(), key: Vec::new() }, &BTreeMap::new());
+    let options = Options::declared(&info.options, options::of_table())?;
+    Ok(TableScan::new(Table::new(&info, &options, driver, url)?, &info, &options)?.into_source())
+}
+
+/// With the place of its server. `given` has `url`, `username` and `password`.
+pub fn open(
+    dialects: &[Arc<dyn Dialect>],
+    given: &BTreeMap<String, String>,
+) -> Result<(Arc<dyn Mirror>, Url)> {
+    let options = Options::declared(given, options::of_login())?;
+    let drivers = Vec::from_iter(dialects.iter().map(|dialect| dialect.driver()));
+    let (driver, mut url) = choose_driver(&drivers, options.required("url")?)?;
+    url.user = options.text("username").map(String::from).or(url.user);
+    url.password = options.text("password").map(String::from).or(url.password);
+    let dialect = dialects[drivers.iter().position(|one| Arc::ptr_eq(one, &driver)).unwrap_or(0)].clone();
+    let server = driver.server(&url, ZoneId::UTC)?;
+    Ok((
+        Arc::new(Database(Arc::new(Shared { dialect, url: url.clone(), server, markers: OnceLock::new() }))),
+        url,
+    ))
+}
+
+struct Database(Arc<Shared>);
+
+struct Shared {
+    dialect: Arc<dyn Dialect>,
+    url: Url,
+    server: Arc<dyn Server>,
+    /// One for each writer. They are claimed once, or this attempt would take them back from its successor.
+    markers: OnceLock<Vec<Marker>>,
+}
+
+impl Mirror for Database {
+    fn traits(&self) -> Traits {
+        Traits { has_transactions: true, ..self.0.dialect.traits() }
+    }
+
+    fn name(&self, name: &TableName, is_routed: bool) -> Result<(TableName, String)> {
+        self.0.dialect.name(&self.0.url, name, is_routed)
+    }
+
+    fn stored(&self, field: &Field, key_parts: usize) -> Result<(Field, Option<&'static str>)> {
+        self.0.dialect.stored(field, key_parts)
+    }
+
+    fn claim(&self, attempt: Attempt, any: &TableName) -> Result<u64> {
+        let (shared, connection) = (&self.0, &mut *self.0.server.connect(true)?);
+        if shared.markers.get().is_none() {
+            let home = shared.dialect.home(&shared.url).unwrap_or(any.schema.clone());
+            let (place, mut markers) = (format!("the tables at {}", shared.url.place()), Vec::new());
+            for writer in 0..attempt.writers {
+                let own = marker::Attempt::new(attempt.job, attempt.pipeline.wrapping_add(writer as u128));
+                let Some(marker) = Marker::claim(connection, &home, &place, own)? else { break };
+                markers.push(marker);
+            }
+            shared.markers.get_or_init(|| markers);
+        }
+        shared.markers.get().and_then(|all| all.first()).map_or(Ok(0), |marker| marker.get(connection))
+    }
+
+    fn connect(&self, writer: usize) -> Result<Box<dyn MirrorClient>> {
+        let (shared, connection) = (self.0.clone(), self.0.server.connect(true)?);
+        Ok(Box::new(Client { shared, connection, writer, tables: Prepared::default(), is_open: false }))
+    }
+
+    fn scan(&self, table: &Layout, each: &mut dyn FnMut(ChangeBatch) -> Result<()>) -> Result<()> {
+        query(&*self.0.dialect.driver(), &self.0.url, &table.name, &table.columns)?.load(each)
+    }
+}
+
+struct Client {
+    shared: Arc<Shared>,
+    connection: Box<dyn Connection>,
+    writer: usize,
+    tables: Prepared<Keyed>,
+    is_open: bool,
+}
+
+impl Client {
+    fn mark(&mut self, position: u64) -> Result<()> {
+        let marker = self.shared.markers.get().and_then(|all| all.get(self.writer));
+        marker.map_or(Ok(()), |marker| marker.set(&mut *self.connection, position))
+    }
+
+    fn send(&mut self, table: &Arc<Layout>, rows: &ChangeBatch, appends: bool) -> Result<()> {
+        let Client { shared, connection, tables, is_open, .. } = self;
+        let connection = &mut **connection;
+        let keyed = tables.get(table, || {
+            let info = declared(table, &BTreeMap::new());
+            let options = Options::declared(&info.options, options::of_table())?;
+            let found = Table::new(&info, &options, &*shared.dialect.driver(), &shared.url)?;
+            Keyed::find(connection, &TableWrite::new(found, &info, &options)?)
+        })?;
+        if !std::mem::replace(is_open, true) {
+            connection.execute("BEGIN")?;
+        }
+        if appends {
+            let columns = &mut Cells::of_columns(&table.columns, rows.columns())?.children;
+            let rows = &Vec::from_iter(0..rows.len() as u32);
+            return connection.append(&keyed.relation, &keyed.fields, Values { columns, rows });
+        }
+        // Deletes come first, since the server may take two of our keys for one.
+        let (deletes, upserts) = keyed.in_order(rows)?;
+        deletes.chunks(ROWS_MAX).try_for_each(|some| keyed.delete(connection, rows, some))?;
+        upserts.chunks(ROWS_MAX).try_for_each(|some| keyed.upsert(connection, rows, some))
+    }
+}
+
+impl MirrorClient for Client {
+    fn describe(&mut self, name: &TableName) -> Result<Option<Described>> {
+        let (dialect, connection) = (&self.shared.dialect, &mut *self.connection);
+        // The driver also finds a name in lower case.
+        let is_ours = |found: &crate::Relation| found.schema == name.schema && found.name == name.table;
+        let Some(found) = connection.table(Some(&name.schema), &name.table)?.filter(is_ours) else {
+            return Ok(None);
+        };
+        let names = |key: &Vec<usize>| key.iter().map(|at| found.columns[*at].name.clone()).collect();
+        Ok(Some(Described {
+            columns: found.columns.iter().map(|column| dialect.field(column)).collect(),
+            keys: found.unique_keys.iter().map(names).collect(),
+            comment: dialect.comment(connection, name)?,
+        }))
+    }
+
+    fn obstacle(&mut self, name: &TableName) -> Result<Option<String>> {
+        self.shared.dialect.obstacle(&mut *self.connection, name)
+    }
+
+    fn statement(&mut self, name: &TableName, ddl: &Ddl) -> Result<String> {
+        Ok(self.shared.dialect.statements(&mut *self.connection, name, ddl)?.join(";\n") + ";")
+    }
+
+    fn alter(&mut self, name: &TableName, ddl: &Ddl) -> Result<()> {
+        let statements = self.shared.dialect.statements(&mut *self.connection, name, ddl)?;
+        self.connection.execute("BEGIN")?;
+        statements.iter().try_for_each(|statement| self.connection.execute(statement).map(drop))?;
+        self.connection.execute("COMMIT").map(drop)
+    }
+
+    fn write(&mut self, table: &Arc<Layout>, rows: &ChangeBatch, origin: Origin) -> Result<()> {
+        match self.send(table, rows, origin == Origin::FirstSnapshot) {
+            Err(error) if origin == Origin::FirstSnapshot && error.kind() == ErrorKind::BadInput => {
+                self.connection.execute("ROLLBACK")?;
+                self.is_open = false;
+                self.send(table, rows, false)
+            }
+            sent => sent,
+        }
+    }
+
+    fn commit(&mut self, position: u64) -> Result<()> {
+        if std::mem::take(&mut self.is_open) {
+            self.mark(position.min(i64::MAX as u64))?;
+            self.connection.execute("COMMIT")?;
+        }
+        Ok(())
+    }
+}
+
+/// The type of a column whose values would lose digits, or would not all fit, as `natural`.
+pub fn lossless(natural: &Type) -> Type {
+    match natural {
+        Type::Time(_) | Type::Array(_) => Type::String,
+        other => other.clone(),
+    }
+}

@@ -1,0 +1,88 @@
+//! Tells a pipeline what a statement may have done to the rows of its tables.
+
+use flott_cdc::Event;
+
+use super::super::schema::{Alteration, Layout, Statement, TableName, same_name};
+use super::Log;
+
+impl Log<'_> {
+    pub(super) fn is_followed(&self) -> bool {
+        self.outbox.capture.tables[0].follower.is_some()
+    }
+
+    fn report(&self, name: &TableName, event: Event) {
+        for scan in self.scans_of(name) {
+            self.outbox.capture.tables[scan].report(|| event.clone());
+        }
+    }
+
+    pub(super) fn doubt(&self, name: &TableName, cause: &str) {
+        self.report(name, Event::Doubt(cause.into()));
+    }
+
+    /// Call it before the statement changes any layout.
+    pub(super) fn report_statement(&self, statement: &Statement, is_lenient: bool) {
+        self.outbox.capture.tables[0].report(|| Event::Ddl);
+        let replaced = |name: &TableName| self.doubt(name, "another table has taken its name");
+        match statement {
+            Statement::Truncate(name) => self.report(name, Event::Emptied("it was truncated".into())),
+            Statement::Create { table, if_missing, .. }
+                if !if_missing || !self.outbox.progress.layouts.contains_key(table) =>
+            {
+                replaced(table)
+            }
+            Statement::Rename(pairs) => pairs.iter().for_each(|(_, to)| replaced(to)),
+            Statement::Alter(name, alterations) => {
+                let layout = self.outbox.progress.layout(name).map(|layout| &**layout);
+                let is_lenient = is_lenient || alterations.contains(&Alteration::IgnoresErrors);
+                for alteration in alterations {
+                    match alteration {
+                        Alteration::RenameTable(to) => replaced(to),
+                        Alteration::Drop(column) => self.report(name, Event::ColumnDropped(column.clone())),
+                        Alteration::MovesRows(None) => {
+                            self.report(name, Event::Emptied("ALTER TABLE has removed rows".into()))
+                        }
+                        Alteration::MovesRows(Some(other)) => [name, other]
+                            .into_iter()
+                            .for_each(|name| self.doubt(name, "it has exchanged a partition")),
+                        // A key may have changed too.
+                        Alteration::Change { .. } | Alteration::Charset { .. } | Alteration::Unknown => {
+                            rewrite(alteration, layout, is_lenient)
+                                .iter()
+                                .for_each(|cause| self.doubt(name, cause))
+                        }
+                        _ => rewrite(alteration, layout, is_lenient)
+                            .into_iter()
+                            .for_each(|cause| self.report(name, Event::Rewritten(cause))),
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// How an alteration may have changed values.
+fn rewrite(alteration: &Alteration, layout: Option<&Layout>, is_lenient: bool) -> Option<String> {
+    match alteration {
+        Alteration::Add { column, is_filled: true, .. } => {
+            Some(format!("its new column '{}' has a default", column.name))
+        }
+        Alteration::RenameColumn(old, _) => Some(format!("its column '{old}' was renamed")),
+        Alteration::Change { old, column, is_generated, .. } => {
+            let after = layout.and_then(|layout| layout.altered(std::slice::from_ref(alteration)));
+            let versions = layout
+                .and_then(|layout| layout.column(old))
+                .zip(after.as_ref().and_then(|new| new.column(old)));
+            let keeps_values = versions.is_some_and(|(old, new)| {
+                let is_renumbered = (old.counts, new.counts) == (Some(false), Some(true));
+                old.widens_to(new) && !is_renumbered && !(is_lenient && old.lenient_loss(new).is_some())
+            });
+            (*is_generated || !same_name(old, &column.name) || !keeps_values)
+                .then(|| format!("ALTER TABLE has rewritten its column '{old}'"))
+        }
+        Alteration::Charset { converts: true, .. } => Some("its text has another character set now".into()),
+        Alteration::Unknown => Some("it was altered in a way that Flott does not know".into()),
+        _ => None,
+    }
+}

@@ -1,0 +1,147 @@
+//! Gathers the changes of the log, and writes them to their targets. It commits only between the source's transactions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use flott_connector_base::columns::size_bytes;
+use flott_connector_base::mirror::{Mirror, MirrorClient, Origin};
+use flott_connector_base::write::is_delete;
+use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::{Error, Result};
+use flott_types::held::Net;
+
+use super::tables::{Link, Tables};
+use crate::plan::conversion::{Filtered, hashes, retained};
+
+/// Beyond this, changes are written before their transaction has ended.
+const GATHERED_BYTES_MAX: usize = 32 << 20;
+/// What a column of a batch takes besides its values.
+const COLUMN_BYTES: usize = 200;
+const GATHERED_ROWS_MAX: usize = 500_000;
+/// Changes wait for half as long as the last write took, so a backlog is written in ever larger steps.
+const PATIENCE_MAX: Duration = Duration::from_secs(1);
+
+pub struct Applier {
+    mirror: Arc<dyn Mirror>,
+    client: Option<Box<dyn MirrorClient>>,
+    /// By the positions of the target and of the link.
+    gathered: BTreeMap<usize, BTreeMap<usize, Vec<ChangeBatch>>>,
+    /// Rows and bytes.
+    size: (usize, usize),
+    /// Set while there are changes that are not committed.
+    due: Option<Instant>,
+    cost: Duration,
+    /// After a failure, nothing commits before this position, so that readers see no older state again.
+    pub floor: u64,
+}
+
+/// An error in writing to a target, with the links that had rows for it.
+pub struct Failure(pub Vec<usize>, pub Error);
+
+impl Applier {
+    pub fn new(mirror: Arc<dyn Mirror>) -> Self {
+        Applier {
+            mirror,
+            client: None,
+            gathered: BTreeMap::new(),
+            size: (0, 0),
+            due: None,
+            cost: Duration::ZERO,
+            floor: 0,
+        }
+    }
+
+    pub fn client(&mut self) -> Result<&mut dyn MirrorClient> {
+        let client = self.client.take().map_or_else(|| self.mirror.connect(0), Ok)?;
+        Ok(&mut **self.client.insert(client))
+    }
+
+    pub fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.size.0 >= GATHERED_ROWS_MAX || self.size.1 >= GATHERED_BYTES_MAX
+    }
+
+    pub fn gather(&mut self, tables: &Tables, at: usize, rows: ChangeBatch) {
+        let link = &tables.links[at];
+        if rows.is_empty() || tables.skips(link) {
+            return;
+        }
+        self.due.get_or_insert_with(|| {
+            Instant::now() + self.mirror.traits().interval.max(PATIENCE_MAX.min(self.cost / 2))
+        });
+        self.size =
+            (self.size.0 + rows.len(), self.size.1 + size_bytes(&rows) + COLUMN_BYTES * rows.columns().len());
+        self.gathered.entry(link.target).or_default().entry(at).or_default().push(rows);
+    }
+
+    /// Returns the number of rows.
+    pub fn write(&mut self, tables: &mut Tables) -> std::result::Result<u64, Failure> {
+        let (began, rows) = (Instant::now(), std::mem::take(&mut self.size).0);
+        let works = Vec::from_iter(tables.works().map(|(target, work)| (target, work.clone())));
+        for (target, links) in std::mem::take(&mut self.gathered) {
+            let layout = tables.targets[target].layout.clone();
+            let mut write = || {
+                let each = links.iter().map(|(at, batches)| changes(tables, &tables.links[*at], batches));
+                for rows in ordered(each.collect::<Result<_>>()?, tables.is_stream)?
+                    .iter()
+                    .filter(|rows| !rows.is_empty())
+                {
+                    for (_, work) in works.iter().filter(|(own, _)| *own == target) {
+                        work.touch(&hashes(rows, &layout.key)?);
+                    }
+                    self.client()?.write(&layout, rows, Origin::Log)?;
+                }
+                Ok(())
+            };
+            write().map_err(|error: Error| {
+                Failure(links.keys().copied().collect(), error.at(format!("writing '{}'", layout.name)))
+            })?;
+            for (at, batches) in links {
+                tables.links[at].state.rows += batches.iter().map(|rows| rows.len() as u64).sum::<u64>();
+            }
+        }
+        (self.cost, self.due) = (began.elapsed(), self.due.map(|_| began));
+        Ok(rows as u64)
+    }
+
+    /// All that was gathered must be written.
+    pub fn commit(&mut self, position: u64) -> Result<()> {
+        if self.due.take().is_some() {
+            self.client()?.commit(position)?;
+            self.floor = position;
+        }
+        Ok(())
+    }
+
+    /// Forgets what is not committed, and what the connection has prepared.
+    pub fn roll_back(&mut self) {
+        (self.client, self.size, self.due) = (None, (0, 0), None);
+        self.gathered.clear();
+    }
+}
+
+/// For a table, the last change of each key. A stream gets all.
+fn changes(tables: &Tables, link: &Link, batches: &[ChangeBatch]) -> Result<ChangeBatch> {
+    let (conversion, filtered) =
+        (&link.conversion, if tables.is_upsert(link) { Filtered::Deleted } else { Filtered::Dropped });
+    let rows =
+        conversion.keyed(conversion.apply(&ChangeBatch::concat(batches)?, filtered)?, link.is_waiting())?;
+    if tables.is_stream { Ok(rows) } else { Net::default().last_rows(&rows, &conversion.layout.key) }
+}
+
+/// The order between shards is lost. A row that has moved from one to another must stay, so deletes come first.
+fn ordered(shards: Vec<ChangeBatch>, is_stream: bool) -> Result<Vec<ChangeBatch>> {
+    if shards.len() == 1 || is_stream {
+        return Ok(shards);
+    }
+    let part = |deletes: bool| {
+        shards
+            .iter()
+            .map(move |rows| retained(rows.clone(), |row| is_delete(rows.kinds().get(row)) == deletes))
+    };
+    part(true).chain(part(false)).collect()
+}

@@ -1,0 +1,529 @@
+//! Brings the targets in line with the source's catalog, and with what the capture reports.
+//!
+//! Rows are always decoded by the catalog as it was last read. Unless a change is known to leave all values as they were,
+//! its table is read again. So it does not matter where in the log the change lies, nor how many were missed.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use flott_cdc::{Event, Startup};
+use flott_connector_base::mirror::{Ddl, Described, Layout, TableName};
+use flott_connector_base::retry::cancelled;
+use flott_connector_base::write::fence::await_lease;
+use flott_dataflow::notices;
+use flott_schema::{Error, ErrorKind, Result};
+
+use super::state::{LinkState, Phase, State, TargetState};
+use super::supervisor::Session;
+use super::tables::{Link, Target, now_ms};
+use crate::definition::{Behavior, Change, MARK, Policy};
+use crate::plan::conversion::Conversion;
+use crate::plan::drift::{self, Drift};
+use crate::plan::evolve::{Evolution, Steps};
+use crate::plan::{self, Plan, Wanted};
+
+/// Between two looks at a catalog that has a digest, and at one whose DDL is in the log.
+const POLL: Duration = Duration::from_millis(500);
+const RARE_POLL: Duration = Duration::from_secs(30);
+/// Looks take no more than this part of the time.
+const TIME_SHARE: u32 = 20;
+/// A table with more is read again.
+const TOLERATED_MAX: usize = 200;
+const FOLLOW_ALL: &str = "to follow it, set the sink's 'exclude.schema.changes' to [drop.table]";
+
+type LinkName = (TableName, TableName);
+
+fn link_name(state: &LinkState) -> LinkName {
+    (state.source.name.clone(), state.target.clone())
+}
+
+/// What is to become of a target that is new, or whose sources have changed.
+struct Outlook {
+    steps: Steps,
+    /// The comment of the table, if it exists.
+    comment: Option<String>,
+    renamed: Vec<(String, String)>,
+}
+
+impl Session<'_> {
+    /// Handles what the capture has reported. Returns whether that has started it anew.
+    pub(super) fn hear(&mut self) -> Result<bool> {
+        let events = self.log.as_ref().map(|log| log.take_events()).unwrap_or_default();
+        let is_news = |(at, event): &(usize, Event)| match event {
+            Event::Columns(logged) => !drift::fits(&self.tables.links[*at].state.source, logged, &[]),
+            event => matches!(event, Event::ColumnDropped(_)),
+        };
+        let named = Vec::from_iter(
+            events.iter().map(|(at, event)| (link_name(&self.tables.links[*at].state), event)),
+        );
+        // What a new capture would not report again, since the progress passes it, is handled all the same.
+        let is_restarted = events.iter().any(is_news) && self.look(true)?;
+        let positions = (!events.is_empty())
+            .then(|| self.tables.links.iter().map(|link| link_name(&link.state)).zip(0..));
+        let positions = HashMap::<_, usize>::from_iter(positions.into_iter().flatten());
+        for (name, event) in named {
+            match (positions.get(&name), event) {
+                (_, Event::Ddl) => self.next_look = self.next_look.min(Instant::now() + POLL / 5),
+                (Some(at), event) => self.judge(*at, event)?,
+                (None, _) => {}
+            }
+        }
+        Ok(is_restarted)
+    }
+
+    fn judge(&mut self, at: usize, event: &Event) -> Result<()> {
+        let (policy, LinkState { source, tolerated, .. }) =
+            (&self.task.pipeline.policy, &self.tables.links[at].state);
+        let (cause, may_lack_rows) = match event {
+            Event::Columns(logged) if !drift::fits(source, logged, tolerated) => {
+                ("the log has rows with other columns".into(), false)
+            }
+            Event::ColumnDropped(name)
+                if source.columns.iter().any(|own| own.field.name.eq_ignore_ascii_case(name)) =>
+            {
+                (format!("its column '{name}' was dropped and added again"), false)
+            }
+            Event::Emptied(cause) if policy.behavior == Behavior::Exception => {
+                return Err(refusal(&source.name, cause));
+            }
+            Event::Emptied(cause) if !policy.allows(Change::TruncateTable) => {
+                self.keep_rows(self.tables.links[at].target, &source.name.clone(), cause);
+                self.tables.links[at].state.last_change = Some((now_ms(), cause.clone()));
+                return Ok(());
+            }
+            Event::Emptied(cause) => (cause.clone(), true),
+            Event::Doubt(cause) => (cause.clone(), true),
+            Event::Rewritten(cause) => (cause.clone(), false),
+            _ => return Ok(()),
+        };
+        self.reread(at, cause, may_lack_rows);
+        Ok(())
+    }
+
+    fn reread(&mut self, at: usize, cause: String, may_lack_rows: bool) {
+        let link = &mut self.tables.links[at];
+        if !link.is_waiting() {
+            notices::say(&format!("table '{}': {cause}; the job reads it again", link.state.source.name));
+            link.state.last_change = Some((now_ms(), cause));
+        }
+        self.tables.reread(at, may_lack_rows);
+    }
+
+    fn keep_rows(&mut self, at: usize, source: &TableName, cause: &str) {
+        let target = &mut self.tables.targets[at];
+        target.pause();
+        (target.state.keeps_rows, target.state.must_sweep) = (true, false);
+        let own = &target.state.name;
+        notices::say(&format!(
+            "table '{source}': {cause}, and '{own}' keeps those rows; `flott resync` removes them; {FOLLOW_ALL}"
+        ));
+    }
+
+    /// Reads the catalog, unless its digest is as it was. Returns whether that has started the capture anew.
+    pub(super) fn look(&mut self, is_urgent: bool) -> Result<bool> {
+        let (began, digest) = (Instant::now(), self.inspector.digest()?);
+        let (interval, mut is_restarted) =
+            (if digest.is_some() || self.log.is_none() { POLL } else { RARE_POLL }, false);
+        let cost = began.elapsed();
+        if digest.is_none() || digest != self.digest {
+            is_restarted = self.reconcile(false)?;
+            self.log.iter().filter(|_| !is_restarted).for_each(|log| log.look());
+        }
+        // MySQL may log DDL a moment before its catalog shows it.
+        let is_unsure = digest.is_none() && (is_urgent || is_restarted);
+        self.next_look = Instant::now() + if is_unsure { 2 * POLL } else { interval.max(cost * TIME_SHARE) };
+        Ok(is_restarted)
+    }
+
+    /// Makes the tables those of the catalog. Returns whether they have changed, and the capture has started anew.
+    pub(super) fn reconcile(&mut self, is_first: bool) -> Result<bool> {
+        let (pipeline, mut before) = (&*self.task.pipeline, State::clone(self.state));
+        if !is_first {
+            before.links = self.tables.links.iter().map(|link| link.state.clone()).collect();
+        }
+        self.digest = self.inspector.digest()?;
+        let copied = BTreeSet::from_iter(before.links.iter().map(|link| &link.source.name));
+        let mut sources = self.inspector.tables(&|name| pipeline.wants(name))?;
+        sources.sort_by_key(|(source, _)| !copied.contains(&source.name));
+        let mut plan = Plan::new(pipeline, &*self.mirror, sources)?;
+        if let Some(one) = plan.skipped.iter().find(|one| one.is_obstacle && copied.contains(&one.name)) {
+            return Err(Error::configuration(format!(
+                "table '{}' cannot be copied any more: {}",
+                one.name, one.why
+            )));
+        }
+        plan.skipped
+            .iter()
+            .for_each(|one| self.say(format!("table '{}' is not copied: {}", one.name, one.why)));
+        self.tables.skipped = std::mem::take(&mut plan.skipped);
+        if !is_first && self.take_over(&plan) {
+            return Ok(false);
+        }
+        self.settle()?;
+        if !is_first {
+            before.links = self.tables.links.iter().map(|link| link.current(link.work.as_deref())).collect();
+            before.targets = self.tables.targets.iter().map(|target| target.state.clone()).collect();
+        }
+        self.change(plan, before, is_first)?;
+        self.restart_log().map(|()| true)
+    }
+
+    /// Returns false, and does nothing, if the plan needs more than to note the tables as they are now.
+    fn take_over(&mut self, plan: &Plan) -> bool {
+        let name = |link: &plan::Link| (link.source.name.clone(), plan.targets[link.target].name.clone());
+        let planned = HashMap::<_, _>::from_iter(plan.links.iter().map(|link| (name(link), &link.source)));
+        let is_same = |link: &Link| {
+            planned.get(&link_name(&link.state)).is_some_and(|now| {
+                let old = &link.state.source;
+                old == *now
+                    || drift::between(old, now) == Drift::default() && old.has_old_rows == now.has_old_rows
+            })
+        };
+        if planned.len() != self.tables.links.len() || !self.tables.links.iter().all(is_same) {
+            return false;
+        }
+        self.tables
+            .links
+            .iter_mut()
+            .for_each(|link| link.state.source = planned[&link_name(&link.state)].clone());
+        true
+    }
+
+    /// `before` is the state as it is now. An error ends the session, so the tables may be left half changed.
+    fn change(&mut self, plan: Plan, before: State, is_first: bool) -> Result<()> {
+        let pipeline = &*self.task.pipeline;
+        let mut former =
+            HashMap::<_, _>::from_iter(before.links.iter().map(|state| (link_name(state), state)));
+        let states =
+            Vec::from_iter(plan.links.iter().map(|link| {
+                former.remove(&(link.source.name.clone(), plan.targets[link.target].name.clone()))
+            }));
+        let drifts = Vec::from_iter(
+            plan.links
+                .iter()
+                .zip(&states)
+                .map(|(link, state)| state.map(|old| drift::between(&old.source, &link.source))),
+        );
+        if let Some((link, drift)) = plan
+            .links
+            .iter()
+            .zip(&drifts)
+            .find_map(|(link, drift)| Some((link, drift.as_ref().filter(|one| !one.changes.is_empty())?)))
+            && pipeline.policy.behavior == Behavior::Exception
+        {
+            return Err(refusal(&link.source.name, &format!("a migration has {}", drift.changes.join(", "))));
+        }
+        let dropped = self.dropped(former.into_values())?;
+        let known = HashMap::<_, _>::from_iter(before.targets.iter().map(|state| (&state.name, state)));
+        let mut running = HashMap::<_, _>::from_iter(
+            std::mem::take(&mut self.tables.targets).into_iter().map(|one| (one.state.name.clone(), one)),
+        );
+        let mut old_links = HashMap::<_, _>::from_iter(
+            std::mem::take(&mut self.tables.links).into_iter().map(|one| (link_name(&one.state), one)),
+        );
+
+        let mut outlooks = BTreeMap::new();
+        for (at, wanted) in plan.targets.iter().enumerate() {
+            if running.get(&wanted.name).is_none_or(|target| target.wanted != *wanted) {
+                let own = plan.links.iter().zip(&drifts).filter(|(link, _)| link.target == at);
+                let renamed = Vec::from_iter(
+                    own.flat_map(|(_, drift)| drift.iter().flat_map(|drift| drift.renamed.clone())),
+                );
+                let found = self.applier.client()?.describe(&wanted.name)?;
+                let comment = found.as_ref().map(|found| found.comment.clone());
+                let steps =
+                    self.steps(&pipeline.policy, wanted, known.get(&wanted.name).copied(), &renamed, found)?;
+                outlooks.insert(at, Outlook { steps, comment, renamed });
+            }
+        }
+        // Nothing may be written to a table while it is altered, or once it is no longer wanted.
+        let kept = BTreeSet::from_iter(
+            plan.targets
+                .iter()
+                .enumerate()
+                .filter(|(at, _)| !outlooks.contains_key(at))
+                .map(|(_, one)| &one.name),
+        );
+        old_links.values_mut().filter(|link| !kept.contains(&link.state.target)).for_each(Link::pause);
+        running.values_mut().filter(|target| !kept.contains(&target.state.name)).for_each(Target::pause);
+        let emptied =
+            outlooks.values().filter(|one| one.steps.reread.is_some()).map(|one| &one.steps.layout.name);
+        self.await_rereads(&before, &emptied.filter(|name| known.contains_key(name)).collect())?;
+
+        for (at, wanted) in plan.targets.iter().enumerate() {
+            let (state, kept) = (known.get(&wanted.name).copied(), running.remove(&wanted.name));
+            let target = match (outlooks.get_mut(&at), kept) {
+                (Some(outlook), _) => self.alter(wanted, state, outlook)?,
+                (None, kept) => {
+                    kept.ok_or_else(|| Error::internal("a target was neither kept nor altered"))?
+                }
+            };
+            self.tables.targets.push(target);
+        }
+        for ((link, state), drift) in plan.links.iter().zip(states).zip(drifts) {
+            let (wanted, outlook) = (&plan.targets[link.target], outlooks.get(&link.target));
+            let old = old_links.remove(&(link.source.name.clone(), wanted.name.clone()));
+            self.add_link(
+                link,
+                state.zip(drift),
+                old,
+                outlook,
+                known.contains_key(&wanted.name),
+                is_first && before.id == 0,
+            )?;
+        }
+        old_links.values_mut().for_each(Link::pause);
+        dropped.iter().try_for_each(|state| self.drop_link(state))
+    }
+
+    fn steps(
+        &self,
+        policy: &Policy,
+        wanted: &Wanted,
+        state: Option<&TargetState>,
+        renamed: &[(String, String)],
+        found: Option<Described>,
+    ) -> Result<Steps> {
+        let (known, mark) = (state.map(|state| &*state.known), &self.task.pipeline.mark());
+        Evolution { mirror: &*self.mirror, policy, wanted, known, renamed, mark }.steps(found)
+    }
+
+    /// Of the links that the plan has lost, those whose table was dropped or renamed.
+    fn dropped<'s>(&mut self, lost: impl Iterator<Item = &'s LinkState>) -> Result<Vec<&'s LinkState>> {
+        let (pipeline, mut dropped) = (&*self.task.pipeline, Vec::new());
+        for state in lost {
+            let name = &state.source.name;
+            if !pipeline.wants(name) || !self.inspector.tables(&|own| own == name)?.is_empty() {
+                self.say(format!(
+                    "table '{name}' is no longer copied to '{}', which keeps its rows",
+                    state.target
+                ));
+                continue;
+            }
+            if !self.inspector.is_gone(name)? {
+                return Err(Error::configuration(format!("the user may no longer see the table '{name}'"))
+                    .with_remedy("grant SELECT on it, or add it to 'tables.exclude'"));
+            }
+            if pipeline.policy.behavior == Behavior::Exception {
+                return Err(refusal(name, "it was dropped"));
+            }
+            dropped.push(state);
+        }
+        Ok(dropped)
+    }
+
+    /// After a failure, nothing else would tell that these targets were altered and now lack values.
+    fn await_rereads(&mut self, before: &State, targets: &BTreeSet<&TableName>) -> Result<()> {
+        if targets.is_empty() {
+            return Ok(());
+        }
+        let mut state = before.clone();
+        state
+            .links
+            .iter_mut()
+            .filter(|link| targets.contains(&link.target))
+            .for_each(|link| link.phase = Phase::Waiting { clears: true });
+        self.hand_over(state)?;
+        self.await_checkpoint()
+    }
+
+    fn alter(
+        &mut self,
+        wanted: &Wanted,
+        state: Option<&TargetState>,
+        outlook: &mut Outlook,
+    ) -> Result<Target> {
+        let (pipeline, name) = (&*self.task.pipeline, &wanted.name);
+        let is_foreign =
+            state.is_none() && outlook.comment.as_ref().is_some_and(|comment| *comment != pipeline.mark());
+        if let Some(comment) = outlook
+            .comment
+            .as_ref()
+            .filter(|one| is_foreign && one.starts_with(MARK) && !pipeline.shares_targets)
+        {
+            return Err(Error::configuration(format!("the target '{name}' belongs to another pipeline, by its comment: {comment}"))
+                .with_remedy("route the table elsewhere, or drop that one; if both write to it, set 'shared-targets: true' under `pipeline:` in both"));
+        }
+        for ddl in outlook.steps.ddl.clone() {
+            await_lease(self.task.feeder.stop())?;
+            let (client, is_new) = (self.applier.client()?, matches!(ddl, Ddl::Create(_)));
+            let (statement, altered) = (client.statement(name, &ddl)?, client.alter(name, &ddl));
+            // A connection remembers the types of columns.
+            if altered.is_err() || !matches!(ddl, Ddl::Create(_) | Ddl::Add(_)) {
+                self.applier.roll_back();
+            }
+            match altered {
+                Ok(()) => {}
+                Err(error) if error.kind() == ErrorKind::Io => return Err(error),
+                Err(error) if pipeline.policy.behavior == Behavior::TryEvolve && !is_new => {
+                    self.say(format!(
+                        "the target refuses `{statement}`, and the job goes on without it: {error}"
+                    ));
+                    let found = self.applier.client()?.describe(name)?;
+                    outlook.steps = Steps {
+                        reread: outlook.steps.reread.take(),
+                        ..self.steps(&Policy::none(), wanted, state, &outlook.renamed, found)?
+                    };
+                    break;
+                }
+                Err(error) => {
+                    let remedy = if is_new {
+                        "create it"
+                    } else {
+                        "alter it by hand, or drop it: the job then creates it anew"
+                    };
+                    return Err(Error::configuration(format!("the target refuses `{statement}`: {error}"))
+                        .with_remedy(format!("mend that, or {remedy}")));
+                }
+            }
+        }
+        if let names @ [_, ..] = &outlook.steps.unwritten[..] {
+            self.say(format!("the target '{name}' lacks '{}', which is not copied", names.join("', '")));
+        }
+        let layout = Arc::new(outlook.steps.layout.clone());
+        let mut state =
+            state.filter(|_| outlook.comment.is_some() || self.tables.is_stream).cloned().unwrap_or_default();
+        (state.name, state.known) = (name.clone(), outlook.steps.known(wanted).into());
+        if is_foreign && !pipeline.shares_targets && self.has_rows(&layout)? {
+            state.keeps_rows = true;
+            self.say(format!("the target '{name}' has rows already, and keeps those that the source lacks; `flott resync` removes them"));
+        }
+        Ok(Target { state, wanted: wanted.clone(), layout, sweep: None })
+    }
+
+    fn has_rows(&self, layout: &Layout) -> Result<bool> {
+        let columns = flott_connector_base::columns::picked(&layout.columns, &layout.key);
+        let keys = Layout { name: layout.name.clone(), key: Vec::from_iter(0..columns.len()), columns };
+        match self.mirror.scan(&keys, &mut |_| Err(cancelled())) {
+            Err(error) if error.kind() == ErrorKind::Cancelled => Ok(true),
+            scanned => scanned.map(|()| false),
+        }
+    }
+
+    /// `former` is the link's state with what has happened since, and `old` the link of this session.
+    fn add_link(
+        &mut self,
+        link: &plan::Link,
+        former: Option<(&LinkState, Drift)>,
+        old: Option<Link>,
+        outlook: Option<&Outlook>,
+        is_target_known: bool,
+        is_job_new: bool,
+    ) -> Result<()> {
+        let (pipeline, target, at) =
+            (&*self.task.pipeline, &self.tables.targets[link.target], self.tables.links.len());
+        let is_created = outlook.is_some_and(|outlook| outlook.comment.is_none())
+            && !(self.tables.is_stream && is_target_known);
+        let scan = format!(
+            "{} {} {} {}",
+            self.state.head.serial, link.source.id, link.source.name, target.state.name
+        );
+        let is_unchanged =
+            outlook.is_none() && former.as_ref().is_some_and(|(_, drift)| *drift == Drift::default());
+        let conversion = match &old {
+            Some(old) if is_unchanged && old.conversion.source_key == link.shape.source_key => {
+                old.conversion.clone()
+            }
+            _ => Arc::new(Conversion::new(link, &target.wanted, target.layout.clone(), pipeline.zone)?),
+        };
+        let Some((state, drift)) = former else {
+            let is_read =
+                !is_job_new || matches!(pipeline.upstream.startup(), Startup::Initial | Startup::Snapshot);
+            let phase = if is_read {
+                Phase::Waiting { clears: !is_created && !is_target_known }
+            } else {
+                Phase::Following
+            };
+            let (source, target, rule) = (link.source.clone(), target.state.name.clone(), link.shape.rule);
+            let last_change = (!is_job_new).then(|| (now_ms(), "new table".into()));
+            let state =
+                LinkState { scan, source, target, rule, tolerated: Vec::new(), phase, rows: 0, last_change };
+            self.tables.targets[link.target].pause();
+            self.tables.links.push(Link {
+                state,
+                target: link.target,
+                conversion,
+                after: None,
+                is_fresh: is_created && is_read,
+                work: None,
+            });
+            return Ok(());
+        };
+        // A shard that has lost a column leaves its values in the merged table.
+        let is_kept = |name: &String| target.layout.columns.iter().any(|column| column.name == *name);
+        let has_new_rule = state.rule != link.shape.rule;
+        let is_replaced = state.source.id != link.source.id;
+        let changes = Some(drift.changes.join(", "))
+            .filter(|changes| !changes.is_empty())
+            .map(|changes| format!("a migration has {changes}"));
+        let cause = match outlook.and_then(|outlook| outlook.steps.reread.clone()) {
+            _ if has_new_rule => Some("its transform has changed".into()),
+            _ if is_replaced => Some("another table has taken its name".into()),
+            _ if drift.needs_reread || drift.dropped.iter().any(is_kept) => {
+                changes.clone().or(Some("ALTER TABLE has rewritten it".into()))
+            }
+            _ if state.tolerated.len() > TOLERATED_MAX && changes.is_some() => changes.clone(),
+            cause => cause,
+        };
+        let mut own = match old {
+            Some(mut old) => {
+                if !Arc::ptr_eq(&old.conversion, &conversion) {
+                    old.pause();
+                    self.tables.targets[link.target].pause();
+                }
+                Link { target: link.target, conversion, ..old }
+            }
+            None => {
+                let mut state = state.clone();
+                // A failed attempt may have written rows that no checkpoint knows of.
+                if let Phase::Waiting { clears } = &mut state.phase {
+                    *clears |= !self.tables.is_stream;
+                }
+                Link { state, target: link.target, conversion, after: None, is_fresh: false, work: None }
+            }
+        };
+        (own.state.source, own.state.rule) = (link.source.clone(), link.shape.rule);
+        own.state.tolerated.extend(drift.harmless);
+        own.is_fresh |= is_created;
+        if is_replaced {
+            own.state.scan = scan;
+        }
+        if let Some(changes) = changes.filter(|_| cause.is_none() || own.is_waiting()) {
+            notices::say(&format!("table '{}': {changes}", link.source.name));
+            own.state.last_change = Some((now_ms(), changes));
+        }
+        self.tables.links.push(own);
+        cause.into_iter().for_each(|cause| self.reread(at, cause, has_new_rule || is_replaced));
+        Ok(())
+    }
+
+    fn drop_link(&mut self, LinkState { source, target, .. }: &LinkState) -> Result<()> {
+        let (drops, name) = (self.task.pipeline.policy.allows(Change::DropTable), &source.name);
+        match self.tables.targets.iter().position(|own| own.state.name == *target) {
+            // Other shards remain.
+            Some(at) if drops && !self.tables.is_stream && !self.tables.are_shared => {
+                let own = &mut self.tables.targets[at];
+                own.pause();
+                own.state.must_sweep |= !own.state.keeps_rows;
+            }
+            Some(at) => self.keep_rows(at, name, "it was dropped"),
+            None if drops && !self.tables.are_shared => {
+                let client = self.applier.client()?;
+                if client.describe(target)?.is_some() {
+                    client
+                        .alter(target, &Ddl::DropTable)
+                        .map_err(|error| error.at(format!("dropping '{target}'")))?;
+                }
+                notices::say(&format!("table '{name}' was dropped, and so is '{target}'"));
+            }
+            None => notices::say(&format!("table '{name}' was dropped or renamed; '{target}' stays")),
+        }
+        Ok(())
+    }
+}
+
+fn refusal(table: &TableName, cause: &str) -> Error {
+    Error::configuration(format!("table '{table}': {cause}, and 'schema.change.behavior' is 'exception'"))
+        .with_remedy("go on with 'evolve' or 'lenient'; nothing is lost meanwhile")
+}

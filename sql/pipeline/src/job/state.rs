@@ -1,0 +1,157 @@
+//! What checkpoints hold. Each change of these types needs a new version, and an upgrade from the old one.
+
+use std::sync::Arc;
+
+use flott_cdc::follow::SourceTable;
+use flott_connector_base::mirror::TableName;
+use flott_connector_base::scan::Part;
+use flott_schema::{Error, ErrorKind, Result};
+use serde::{Deserialize, Serialize};
+
+use crate::plan::evolve::Known;
+
+const VERSION: u8 = 1;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct State {
+    pub head: Head,
+    /// Random. Later attempts shut out earlier ones by it, also after an upgrade. 0 before the first table.
+    pub id: u128,
+    pub links: Vec<LinkState>,
+    pub targets: Vec<TargetState>,
+}
+
+/// What the pipeline wants to know of a checkpoint that is complete.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Head {
+    /// Counts the states that were handed to the task.
+    pub serial: u64,
+    /// The capture's. Empty before its start.
+    pub progress: Arc<[u8]>,
+}
+
+/// A table of the source, on its way to one target.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LinkState {
+    /// Its id in the capture's progress.
+    pub scan: String,
+    pub source: Arc<SourceTable>,
+    pub target: TableName,
+    pub rule: u64,
+    /// The columns in which older rows of the log may differ from the table, to no harm.
+    pub tolerated: Vec<String>,
+    pub phase: Phase,
+    /// Those that were written, also repeatedly.
+    pub rows: u64,
+    /// The time in milliseconds since 1970, and what happened.
+    pub last_change: Option<(i64, String)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Phase {
+    /// Its snapshot is due. If that `clears`, rows that it lacks are then removed.
+    Waiting {
+        clears: bool,
+    },
+    /// With the rest of each part, once the table is divided.
+    Reading {
+        parts: Option<Vec<Part>>,
+    },
+    Following,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct TargetState {
+    pub name: TableName,
+    pub known: Arc<Known>,
+    /// It has rows that the source has not, and that the user may want.
+    pub keeps_rows: bool,
+    /// Rows that the source lacks are to be removed, once no snapshot is due.
+    pub must_sweep: bool,
+}
+
+impl State {
+    pub fn encode(&self) -> Vec<u8> {
+        postcard::to_extend(self, vec![VERSION]).expect("the state is plain data, which postcard writes")
+    }
+
+    /// A job without a snapshot has no bytes.
+    pub fn decode(bytes: &[u8]) -> Result<State> {
+        start_of(bytes)
+    }
+}
+
+impl Head {
+    pub fn decode(state: &[u8]) -> Result<Head> {
+        start_of(state)
+    }
+}
+
+fn start_of<T: Default + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    let value = match bytes.split_first() {
+        None => Some(T::default()),
+        Some((&VERSION, rest)) => postcard::from_bytes(rest).ok(),
+        Some(_) => None,
+    };
+    value.ok_or_else(|| {
+        Error::new(
+            ErrorKind::Snapshot,
+            "the snapshot holds the state of a pipeline that this version cannot read",
+        )
+        .with_remedy("use the version that wrote it")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use flott_connector_base::mirror::Field;
+    use flott_types::Type;
+
+    use super::*;
+    use crate::definition::tests::table;
+
+    #[test]
+    fn the_stored_state_stays_readable() {
+        let source = Arc::new(table("shop.orders", "id integer, total numeric(10,2)"));
+        let link = |phase| LinkState {
+            scan: "1 shop.orders".into(),
+            source: source.clone(),
+            target: TableName::new("copy", "orders"),
+            rule: 7,
+            tolerated: vec!["note".into()],
+            phase,
+            rows: 300,
+            last_change: Some((1_700_000_000_000, "dropped 'note'".into())),
+        };
+        let known = Known {
+            columns: vec![Field::new("id", Type::Int, "")],
+            key: vec!["id".into()],
+            written: vec!["id".into()],
+        };
+        let phases = [
+            Phase::Waiting { clears: true },
+            Phase::Reading { parts: Some(vec![vec![1, 2]]) },
+            Phase::Following,
+        ];
+        let state = State {
+            head: Head { serial: 9, progress: [2, 0].into() },
+            id: 1 << 100,
+            links: phases.map(link).into(),
+            targets: vec![TargetState {
+                name: TableName::new("copy", "orders"),
+                known: known.into(),
+                keeps_rows: true,
+                must_sweep: false,
+            }],
+        };
+        let frozen = include_bytes!("../../samples/state-1.bin");
+        assert_eq!(
+            State::decode(frozen).ok().as_ref().filter(|_| !frozen.is_empty()),
+            Some(&state),
+            "written as {:?}",
+            state.encode()
+        );
+        assert_eq!(Head::decode(frozen).unwrap(), state.head);
+        assert!(State::decode(&[&[2], &frozen[1..]].concat()).is_err());
+    }
+}

@@ -1,0 +1,157 @@
+//! Turns rows of a source's table into those of its target. The log, snapshots and `verify` all pass through here.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use flott_cdc::follow::SourceTable;
+use flott_connector_base::mirror::Layout;
+use flott_connector_base::write::is_delete;
+use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind, key_hashes};
+use flott_expr::{Expr, ExprKind, Program};
+use flott_schema::{Error, ErrorKind, Result};
+use flott_types::{Column, Type, ZoneId};
+
+use super::{Link, Wanted};
+
+pub struct Conversion {
+    pub source: Arc<SourceTable>,
+    /// An estimate.
+    pub rows: u64,
+    /// What is read of the source. The others have the type `NULL`.
+    pub columns: Vec<Column>,
+    pub source_key: Vec<usize>,
+    pub layout: Arc<Layout>,
+    /// The layout's columns whose values differ each time that they are computed.
+    pub volatile: Vec<usize>,
+    /// Gives the layout's columns, and then whether the row passes the filter.
+    program: Program,
+    has_filter: bool,
+}
+
+/// What becomes of a row that the filter refuses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Filtered {
+    Dropped,
+    /// An earlier version of it may have passed.
+    Deleted,
+}
+
+/// The hash of these columns in each row.
+pub fn hashes(rows: &ChangeBatch, columns: &[usize]) -> Result<Vec<u64>> {
+    let mut all = Vec::new();
+    key_hashes(rows, &Vec::from_iter(columns.iter().map(|at| KeyColumn::Nullable(*at))), &mut all)
+        .map(|()| all)
+}
+
+/// The rows for which `keeps` is true.
+pub fn retained(rows: ChangeBatch, mut keeps: impl FnMut(usize) -> bool) -> Result<ChangeBatch> {
+    let kept = Vec::from_iter((0..rows.len() as u32).filter(|row| keeps(*row as usize)));
+    if kept.len() == rows.len() { Ok(rows) } else { rows.take(kept) }
+}
+
+impl Conversion {
+    pub fn new(
+        Link { source, rows, shape, .. }: &Link,
+        wanted: &Wanted,
+        layout: Arc<Layout>,
+        zone: ZoneId,
+    ) -> Result<Self> {
+        let read = |(at, column): (usize, &flott_cdc::follow::SourceColumn)| {
+            Column::new(
+                &column.field.name,
+                if shape.read.contains(&at) { column.field.ty.clone() } else { Type::Null },
+            )
+        };
+        let (mut columns, mut outputs) =
+            (Vec::from_iter(source.columns.iter().enumerate().map(read)), Vec::new());
+        for (at, Column { name, ty }) in layout.columns.iter().enumerate() {
+            let expr = match shape.columns.iter().find(|(field, _)| field.name == *name).map(|(_, expr)| expr)
+            {
+                // Another shard has it.
+                None => Expr::null(ty.clone()),
+                Some(&Expr { kind: ExprKind::Column(own), .. })
+                    if *ty == Type::String && shape.is_plain && wanted.verbatim.contains(name) =>
+                {
+                    columns[own].ty = Type::String;
+                    Expr::column(own, Type::String)
+                }
+                Some(expr) => expr
+                    .clone()
+                    .cast(ty)
+                    .map_err(|error| error.at(format!("column '{name}' of '{}'", source.name)))?,
+            };
+            outputs.push(
+                match shape.filter.clone().filter(|_| expr.can_fail() && !layout.key.contains(&at)) {
+                    Some(filter) => Expr::call("IF", vec![filter, expr, Expr::null(ty.clone())])?,
+                    None => expr,
+                },
+            );
+        }
+        let volatile = (0..outputs.len()).filter(|at| !outputs[*at].is_deterministic()).collect();
+        outputs.extend(shape.filter.clone());
+        Ok(Conversion {
+            program: Program::new(None, &outputs, zone)?
+                .with_names(&Vec::from_iter(columns.iter().map(|one| one.name.clone()))),
+            source: source.clone(),
+            rows: *rows,
+            columns,
+            source_key: shape.source_key.clone(),
+            layout,
+            volatile,
+            has_filter: shape.filter.is_some(),
+        })
+    }
+
+    /// Whether the server sees to it that no two rows have the same key.
+    pub fn is_unique(&self) -> bool {
+        !self.source.key.is_empty() && self.source.key.iter().all(|at| self.source_key.contains(at))
+    }
+
+    pub fn apply(&self, rows: &ChangeBatch, filtered: Filtered) -> Result<ChangeBatch> {
+        let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
+        let of_row = |error: Error| {
+            error.with_kind(ErrorKind::BadInput).at(format!("the transform of '{}'", self.source.name))
+        };
+        let computed = self.program.run(rows, now_ms).map_err(of_row)?;
+        let Some((passed, columns)) = computed.columns().split_last().filter(|_| self.has_filter) else {
+            return Ok(computed);
+        };
+        let passes =
+            |row: usize| passed.as_boolean_opt().is_some_and(|all| all.is_valid(row) && all.value(row));
+        let (own, last) = (|row: usize| rows.kinds().get(row), rows.len().saturating_sub(1));
+        let kind = |row: usize| match own(row) {
+            _ if !passes(row) => RowKind::Delete,
+            RowKind::UpdateBefore if row < last && !passes(row + 1) => RowKind::Delete,
+            RowKind::UpdateAfter if row > 0 && own(row - 1) == RowKind::UpdateBefore && !passes(row - 1) => {
+                RowKind::Insert
+            }
+            kind => kind,
+        };
+        let converted = ChangeBatch::new(rows.len(), columns.into())?
+            .with_kinds(Kinds::Each((0..rows.len()).map(kind).collect()))?;
+        retained(converted, |row| filtered == Filtered::Deleted || passes(row))
+    }
+
+    /// Fails at a row with a null in its key, or with `drops`, leaves it out.
+    pub fn keyed(&self, rows: ChangeBatch, drops: bool) -> Result<ChangeBatch> {
+        let Some(at) = self.layout.key.iter().find(|at| rows.columns()[**at].logical_null_count() > 0) else {
+            return Ok(rows);
+        };
+        let nulls = rows.columns()[*at].logical_nulls();
+        let is_keyed = |row: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
+        // A key that the user has chosen may be null in a row that the filter refuses.
+        if !drops
+            && (0..rows.len())
+                .any(|row| !is_keyed(row) && (self.is_unique() || !is_delete(rows.kinds().get(row))))
+        {
+            return Err(Error::bad_input(format!(
+                "a row of '{}' has NULL in its key '{}'",
+                self.source.name, self.layout.columns[*at].name
+            ))
+            .with_remedy("filter such rows out, or choose other 'primary-keys'"));
+        }
+        self.keyed(retained(rows, is_keyed)?, drops)
+    }
+}

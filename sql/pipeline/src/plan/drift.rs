@@ -1,0 +1,109 @@
+//! What has happened to a table of the source between two looks at the catalog, and whether the log has all of it.
+
+use flott_cdc::follow::{SourceColumn, SourceTable};
+
+use super::types::grows_exactly;
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Drift {
+    /// For people. Empty if the columns are as they were.
+    pub changes: Vec<String>,
+    /// The old and the new name of each.
+    pub renamed: Vec<(String, String)>,
+    pub dropped: Vec<String>,
+    /// The columns that were added, dropped or widened, and left all values as they were.
+    pub harmless: Vec<String>,
+    /// Whether rows may have changed without events.
+    pub needs_reread: bool,
+}
+
+/// Without ids, a column that has another name in the same place is taken to be renamed. The table is read again anyway.
+fn predecessor<'a>(old: &'a SourceTable, new: &SourceTable, at: usize) -> Option<&'a SourceColumn> {
+    let column = &new.columns[at];
+    if column.id != 0 && old.id == new.id {
+        return old.columns.iter().find(|own| own.id == column.id);
+    }
+    let is_gone = |own: &&SourceColumn| new.columns.iter().all(|other| other.field.name != own.field.name);
+    let in_place = old
+        .columns
+        .get(at)
+        .filter(|own| old.columns.len() == new.columns.len() && own.field.ty == column.field.ty);
+    old.columns.iter().find(|own| own.field.name == column.field.name).or(in_place.filter(is_gone))
+}
+
+pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
+    let (mut drift, mut added, mut kept) = (Drift::default(), 0, Vec::new());
+    let is_rewritten = old.storage != new.storage;
+    if old.id != new.id {
+        drift.note("another table has taken its name".into(), true);
+    }
+    for (at, column) in new.columns.iter().enumerate() {
+        let name = &column.field.name;
+        let Some(before) = predecessor(old, new, at) else {
+            added += 1;
+            let is_replacement = old.columns.iter().any(|own| own.field.name == *name);
+            drift.note(format!("added '{name}'"), column.is_filled || is_rewritten || is_replacement);
+            drift.harmless.push(name.clone());
+            continue;
+        };
+        kept.push(&before.field.name);
+        if before.field.name != *name {
+            drift.note(format!("renamed '{}' to '{name}'", before.field.name), true);
+            drift.renamed.push((before.field.name.clone(), name.clone()));
+        }
+        let has_new_values = is_rewritten && before.version != column.version;
+        if (&before.field.ty, &before.field.native, &before.logged)
+            != (&column.field.ty, &column.field.native, &column.logged)
+        {
+            let ty = if column.field.native.is_empty() {
+                column.field.ty.to_string()
+            } else {
+                column.field.native.clone()
+            };
+            drift.note(
+                format!("made '{name}' {ty}"),
+                has_new_values || !grows_exactly(&before.field.ty, &column.field.ty),
+            );
+            drift.harmless.push(name.clone());
+        } else {
+            drift.needs_reread |= has_new_values;
+        }
+    }
+    for name in old.columns.iter().map(|column| &column.field.name).filter(|name| !kept.contains(name)) {
+        drift.note(format!("dropped '{name}'"), false);
+        drift.dropped.push(name.clone());
+        drift.harmless.push(name.clone());
+    }
+    // A column that came and went may have had the name of a new one, and the log then has its values.
+    drift.needs_reread |= added > 0 && new.id != 0 && new.columns_ever != old.columns_ever + added;
+    let key = |table: &SourceTable| {
+        Vec::from_iter(table.key.iter().map(|at| table.columns[*at].field.name.clone()))
+    };
+    if key(old) != key(new) && drift.renamed.is_empty() {
+        drift.note("gave it another key".into(), true);
+    }
+    drift
+}
+
+impl Drift {
+    fn note(&mut self, change: String, needs_reread: bool) {
+        self.changes.push(change);
+        self.needs_reread |= needs_reread;
+    }
+}
+
+/// Whether rows that the log has with these columns are those of `table`, but for the columns that are `tolerated`.
+pub fn fits(table: &SourceTable, logged: &[(String, String)], tolerated: &[String]) -> bool {
+    let counts = |name: &String| !tolerated.contains(name) && !table.left_out.contains(name);
+    let mut own = Vec::from_iter(
+        table.columns.iter().map(|one| (&one.field.name, &one.logged)).filter(|(name, _)| counts(name)),
+    );
+    let mut others =
+        Vec::from_iter(logged.iter().map(|(name, ty)| (name, ty)).filter(|(name, _)| counts(name)));
+    // MySQL moves columns. In PostgreSQL, another order shows that names were swapped.
+    if table.id == 0 {
+        own.sort();
+        others.sort();
+    }
+    own == others
+}

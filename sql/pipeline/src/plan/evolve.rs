@@ -1,0 +1,237 @@
+//! The DDL that makes a target fit its source. It follows from what the target has, so to repeat it does no harm.
+
+use flott_connector_base::mirror::{Ddl, Described, Field, Layout, Mirror, NewTable};
+use flott_schema::{Error, Result};
+use flott_types::{Column, Type};
+use serde::{Deserialize, Serialize};
+
+use super::Wanted;
+use super::types::{grows_exactly, holds, wider};
+use crate::definition::{Change, Policy};
+
+/// What the job has last made of a target. Checkpoints hold it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Known {
+    /// Those that were wanted.
+    pub columns: Vec<Field>,
+    pub key: Vec<String>,
+    /// The columns that have all their values, unless a snapshot is due.
+    pub written: Vec<String>,
+}
+
+#[derive(Debug)]
+pub struct Steps {
+    pub ddl: Vec<Ddl>,
+    pub layout: Layout,
+    /// Why the target will lack values that the job has written.
+    pub reread: Option<String>,
+    /// Columns that cannot hold all values, each with what it cannot.
+    pub losses: Vec<String>,
+    /// The columns that the target lacks, and does not get.
+    pub unwritten: Vec<String>,
+}
+
+pub struct Evolution<'a> {
+    pub mirror: &'a dyn Mirror,
+    pub policy: &'a Policy,
+    pub wanted: &'a Wanted,
+    pub known: Option<&'a Known>,
+    /// The old and new names of the source's columns.
+    pub renamed: &'a [(String, String)],
+    /// The comment of a new table.
+    pub mark: &'a str,
+}
+
+impl Steps {
+    pub fn known(&self, wanted: &Wanted) -> Known {
+        let written = self.layout.columns.iter().map(|column| column.name.clone()).collect();
+        Known { columns: wanted.columns.clone(), key: wanted.key.clone(), written }
+    }
+}
+
+impl Evolution<'_> {
+    pub fn steps(&self, found: Option<Described>) -> Result<Steps> {
+        let layout = Layout { name: self.wanted.name.clone(), columns: Vec::new(), key: Vec::new() };
+        let mut steps =
+            Steps { ddl: Vec::new(), layout, reread: None, losses: Vec::new(), unwritten: Vec::new() };
+        match found {
+            _ if self.mirror.traits().is_stream => self.for_stream(&mut steps),
+            Some(found) => self.alter(found, &mut steps)?,
+            None => self.create(&mut steps)?,
+        }
+        let position = |name: &String| steps.layout.columns.iter().position(|column| column.name == *name);
+        steps.layout.key = self.wanted.key.iter().filter_map(position).collect();
+        Ok(steps)
+    }
+
+    fn is_same(&self, one: &str, other: &str) -> bool {
+        one == other
+            || self.mirror.traits().ignores_case_of_columns && one.to_lowercase() == other.to_lowercase()
+    }
+
+    fn stored(&self, field: &Field) -> Result<(Field, Option<&'static str>)> {
+        self.mirror
+            .stored(field, if self.wanted.key.contains(&field.name) { self.wanted.key.len() } else { 0 })
+    }
+
+    /// Has a column written as `stored`.
+    fn write(&self, field: &Field, stored: &Field, steps: &mut Steps) {
+        let is_verbatim = self.wanted.verbatim.contains(&field.name) && stored.native == field.native;
+        steps
+            .layout
+            .columns
+            .push(Column::new(&field.name, if is_verbatim { Type::String } else { stored.ty.clone() }));
+    }
+
+    /// The column that is made for a field, which is then written.
+    fn make(&self, field: &Field, like: &Field, steps: &mut Steps) -> Result<Field> {
+        let (stored, loss) = self.stored(like)?;
+        steps
+            .losses
+            .extend(loss.map(|loss| format!("'{}' as {} cannot hold {loss}", field.name, stored.native)));
+        self.write(field, &stored, steps);
+        Ok(stored)
+    }
+
+    /// Each message has its own columns.
+    fn for_stream(&self, steps: &mut Steps) {
+        for field in &self.wanted.columns {
+            let is_known = self.known.is_none_or(|known| known.written.contains(&field.name));
+            if is_known || self.policy.allows(Change::AddColumn) || self.wanted.key.contains(&field.name) {
+                self.write(field, field, steps);
+            }
+        }
+        steps.ddl.extend(self.known.is_none().then(|| Ddl::Create(NewTable::default())));
+    }
+
+    fn create(&self, steps: &mut Steps) -> Result<()> {
+        let Wanted { name, columns, key, partition_keys, options, .. } = self.wanted.clone();
+        if !self.policy.allows(Change::CreateTable) {
+            return Err(Error::configuration(format!("the target has no table '{name}'"))
+                .with_remedy("create it, or take 'create.table' out of 'exclude.schema.changes'"));
+        }
+        let columns = columns.iter().map(|field| self.make(field, field, steps)).collect::<Result<_>>()?;
+        steps.ddl.push(Ddl::Create(NewTable {
+            columns,
+            key,
+            comment: self.mark.into(),
+            partition_keys,
+            options,
+        }));
+        steps.reread = Some("its target was dropped".into());
+        Ok(())
+    }
+
+    fn alter(&self, mut found: Described, steps: &mut Steps) -> Result<()> {
+        let mut known = self.known.cloned();
+        self.rename(&mut found, known.as_mut(), steps);
+        self.check_key(&found, known.as_ref())?;
+        for field in &self.wanted.columns {
+            let before =
+                known.as_ref().and_then(|known| known.columns.iter().find(|own| own.name == field.name));
+            let has_values = known.as_ref().is_none_or(|known| known.written.contains(&field.name));
+            match found.columns.iter().find(|own| self.is_same(&own.name, &field.name)) {
+                Some(own) => {
+                    steps.reread =
+                        steps.reread.take().or((!has_values)
+                            .then(|| format!("the target's '{}' was not written so far", own.name)));
+                    self.fit(field, own, before.is_some_and(|before| before != field), steps)?;
+                }
+                None if self.policy.allows(Change::AddColumn) => {
+                    let stored = self.make(field, field, steps)?;
+                    steps.ddl.push(Ddl::Add(stored));
+                    steps.reread =
+                        steps.reread.take().or(before.map(|_| format!("the target lacked '{}'", field.name)));
+                }
+                None if self.wanted.key.contains(&field.name) => return Err(self.other_key()),
+                None => steps.unwritten.push(field.name.clone()),
+            }
+        }
+        let drops = self.policy.is_exact() && self.policy.allows(Change::DropColumn);
+        for Field { name, .. } in known.iter().flat_map(|known| &known.columns).filter(|_| drops) {
+            let is_in = |all: &[Field]| all.iter().any(|field| self.is_same(&field.name, name));
+            steps.ddl.extend(
+                (is_in(&found.columns) && !is_in(&self.wanted.columns)).then(|| Ddl::Drop(name.clone())),
+            );
+        }
+        Ok(())
+    }
+
+    /// Unless the target is exact, a new name is a new column. The key cannot have two.
+    fn rename(&self, found: &mut Described, mut known: Option<&mut Known>, steps: &mut Steps) {
+        for (old, new) in self.renamed {
+            let has = |all: &[Field], name: &str| all.iter().any(|field| field.name == name);
+            let is_allowed = self.policy.allows(Change::RenameColumn)
+                && (self.policy.is_exact() || self.wanted.key.contains(new));
+            if !is_allowed || has(&self.wanted.columns, old) || !has(&self.wanted.columns, new) {
+                continue;
+            }
+            let mut names = Vec::from_iter(known.iter_mut().flat_map(|known| &mut known.key));
+            if self.mirror.traits().renames_columns && has(&found.columns, old) && !has(&found.columns, new) {
+                steps.ddl.push(Ddl::Rename(old.clone(), new.clone()));
+                names.extend(
+                    found
+                        .columns
+                        .iter_mut()
+                        .map(|field| &mut field.name)
+                        .chain(found.keys.iter_mut().flatten()),
+                );
+            }
+            names.into_iter().filter(|name| *name == old).for_each(|name| name.clone_from(new));
+        }
+    }
+
+    fn check_key(&self, found: &Described, known: Option<&Known>) -> Result<()> {
+        let wanted = &self.wanted.key;
+        let fits = |key: &Vec<String>| match key.len() {
+            0 => known.is_none_or(|known| known.key == *wanted),
+            parts => {
+                parts == wanted.len()
+                    && wanted.iter().all(|name| key.iter().any(|own| self.is_same(own, name)))
+            }
+        };
+        if found.keys.iter().any(fits) { Ok(()) } else { Err(self.other_key()) }
+    }
+
+    fn other_key(&self) -> Error {
+        let Wanted { name, key, .. } = self.wanted;
+        Error::configuration(format!("the target '{name}' cannot be written by the key ('{}')", key.join("', '")))
+            .with_remedy("give it that key, or name its own as 'primary-keys' of a transform, or drop it: the job then creates it anew")
+    }
+
+    /// `own` is the target's column for a field that `has_changed` in the source, or has not.
+    fn fit(&self, field: &Field, own: &Field, has_changed: bool, steps: &mut Steps) -> Result<()> {
+        let stored = self.stored(field)?.0;
+        let (own, is_key) =
+            (&Field { name: field.name.clone(), ..own.clone() }, self.wanted.key.contains(&field.name));
+        let widest = |other: &Field| Ok::<_, Error>(self.stored(&wider(own, other))?.0);
+        let next = if has_changed && self.policy.is_exact() { stored.clone() } else { widest(&stored)? };
+        let is_wide_enough = holds(&own.ty, &stored.ty);
+        if own.native == stored.native {
+            self.write(field, &stored, steps);
+        } else if is_wide_enough && !has_changed
+            || next.native == own.native
+            || !self.policy.allows(Change::AlterColumnType)
+        {
+            steps.losses.extend(
+                (!is_wide_enough).then(|| {
+                    format!("'{}' as {} cannot hold all of {}", own.name, own.native, stored.native)
+                }),
+            );
+            self.write(field, if is_wide_enough { own } else { &stored }, steps);
+        } else {
+            self.write(field, &next, steps);
+            // A cast could fail at values that the source has replaced by now.
+            let is_in_place =
+                is_key || widest(&next)?.native == next.native && self.mirror.retypes(&own.ty, &next.ty);
+            if !is_in_place || !grows_exactly(&own.ty, &next.ty) {
+                steps.reread = Some(format!("the target's '{}' becomes {}", own.name, next.native));
+            }
+            match is_in_place {
+                true => steps.ddl.push(Ddl::Retype(next, is_key)),
+                false => steps.ddl.extend([Ddl::Drop(own.name.clone()), Ddl::Add(next)]),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,116 @@
+//! `flott verify`, `flott resync`, a log that is lost, and what readers see meanwhile.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::{Pipeline, drop_slots, pair};
+use crate::servers::database::Product;
+use crate::servers::sql::eventually;
+
+#[test]
+fn verify_names_the_keys_that_differ_and_resync_mends_them() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t SELECT n, n FROM generate_series(1, 5000) n");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    let t = format!("{}.t", target.name());
+    target.database().run(&format!(
+        "UPDATE {t} SET n = 0 WHERE id = 77; DELETE FROM {t} WHERE id = 78; INSERT INTO {t} VALUES (0, 0)"
+    ));
+    let ended = pipeline.flott(&["verify", "--wait", "1 s", "p.yaml"]);
+    let wanted = [
+        r#"{"id":0} is only in the target"#,
+        r#"{"id":77} differs in 'n'"#,
+        r#"{"id":78} is missing in the target"#,
+    ];
+    assert!(ended.code == Some(1) && wanted.iter().all(|line| ended.stdout.contains(line)), "{ended:?}");
+    pipeline.flott(&["resync", "state", "public.t"]).succeeded();
+    pipeline.await_equal("t");
+    assert!(pipeline.flott(&["verify", "p.yaml", "t"]).succeeded().contains("equal, 5000 rows"));
+}
+
+#[test]
+fn under_load_readers_see_whole_transactions_and_verify_raises_no_alarm() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run(
+        "CREATE TABLE a (id INT PRIMARY KEY, n INT); INSERT INTO a SELECT n, 0 FROM generate_series(0, 99) n;
+                CREATE TABLE b (LIKE a INCLUDING ALL); INSERT INTO b TABLE a",
+    );
+    let (mut pipeline, ends) = (Pipeline::new(&source, &target, ""), AtomicBool::new(false));
+    pipeline.start();
+    pipeline.wait_for("tables: 2 following");
+    let sums = format!("SELECT (SELECT sum(n) FROM {0}.a), (SELECT -sum(n) FROM {0}.b)", target.name());
+    let (seen, verified) = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut session = source.session();
+            for step in (0..100_000).take_while(|_| !ends.load(Ordering::Relaxed)) {
+                session.run(&format!("BEGIN; UPDATE a SET n = n + 1 WHERE id = {}; UPDATE b SET n = n - 1 WHERE id = 7; COMMIT", step % 100));
+            }
+        });
+        let reader = scope.spawn(|| {
+            let (mut session, mut seen) = (target.database().session(), Vec::new());
+            while !ends.load(Ordering::Relaxed) {
+                seen.extend(session.rows(&sums));
+                seen.dedup();
+                std::thread::sleep(std::time::Duration::from_millis(2));
+            }
+            seen
+        });
+        let verified = [(); 3].map(|()| {
+            std::thread::sleep(std::time::Duration::from_secs(1));
+            pipeline.start();
+            pipeline.flott(&["verify", "p.yaml"])
+        });
+        ends.store(true, Ordering::Relaxed);
+        (reader.join().unwrap(), verified)
+    });
+    assert!(verified.iter().all(|ended| ended.code == Some(0)), "{verified:?}");
+    let totals = Vec::from_iter(
+        seen.iter()
+            .map(|row| row.split_once('|').filter(|(a, b)| a == b).expect(row).0.parse::<u64>().unwrap()),
+    );
+    assert!(totals.len() > 3 && totals.is_sorted(), "{totals:?}");
+    pipeline.await_equal("a");
+}
+
+const ROWS: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1), (2, 2), (3, 3)";
+const MISSED: &str =
+    "DELETE FROM t WHERE id = 1; UPDATE t SET n = 0 WHERE id = 2; INSERT INTO t VALUES (4, 4)";
+
+fn loses_its_log(mut pipeline: Pipeline, lose: impl FnOnce()) {
+    pipeline.source.run(ROWS);
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    pipeline.kill();
+    pipeline.source.run(MISSED);
+    lose();
+    pipeline.start();
+    pipeline.await_equal("t");
+    pipeline.source.run("INSERT INTO t VALUES (5, 5)");
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_lost_slot_is_mended() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    loses_its_log(Pipeline::new(&source, &target, ""), || {
+        eventually(|| source.try_rows(&drop_slots(&source)).is_ok(), true)
+    });
+}
+
+#[test]
+fn a_purged_binlog_is_mended() {
+    let Some(server) = Product::Mysql.own("") else { return };
+    let (source, target) = (server.database(), super::Target::Jdbc(server.database()));
+    let purge = || {
+        source.run("FLUSH BINARY LOGS");
+        let logs = source.rows("SHOW BINARY LOGS");
+        source.run(&format!("PURGE BINARY LOGS TO '{}'", logs.last().unwrap().split('|').next().unwrap()));
+        logs.len()
+    };
+    loses_its_log(Pipeline::new(&source, &target, ""), || {
+        purge();
+        eventually(purge, 2);
+    });
+}

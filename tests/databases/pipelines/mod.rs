@@ -1,0 +1,156 @@
+//! Pipelines: `flott run pipeline.yaml` between real servers.
+
+mod cluster;
+mod files;
+mod mending;
+mod random;
+mod schemas;
+mod targets;
+
+use std::fs::File;
+use std::process::{Child, Command, Stdio};
+
+use tempfile::TempDir;
+
+use self::targets::Target;
+use crate::process::{Ended, flott, run};
+use crate::servers::database::{Database, PASSWORD, Product};
+use crate::servers::sql::eventually;
+
+/// A pipeline's file in a folder of its own, and the process that runs it with `--state`.
+struct Pipeline {
+    source: Database,
+    target: Target,
+    folder: TempDir,
+    process: Option<Child>,
+}
+
+/// What the source has before a table's name.
+fn schema(source: &Database) -> &str {
+    if source.product == Product::Postgres { "public" } else { &source.name }
+}
+
+impl Pipeline {
+    /// Copies all tables under their own names. `more` is appended to the list of routes.
+    fn new(source: &Database, target: &Target, more: &str) -> Self {
+        let pipeline = Pipeline {
+            source: source.clone(),
+            target: target.clone(),
+            folder: tempfile::tempdir().unwrap(),
+            process: None,
+        };
+        pipeline.write(more);
+        pipeline
+    }
+
+    fn write(&self, more: &str) {
+        let Database { name, address, user, password, product, .. } = &self.source;
+        let (port, schema) = (address.port(), schema(&self.source));
+        let own = match product {
+            Product::Postgres => format!("type: postgres\n  slot.name: {name}\n  tables: {name}.public.\\.*"),
+            _ => format!("type: mysql\n  tables: {name}.\\.*"),
+        };
+        let text = format!(
+            "source:\n  {own}\n  hostname: 127.0.0.1\n  port: {port}\n  username: {user}\n  password: {password}\nsink:\n{}\n\
+             route:\n  - source-table: {schema}.(\\.*?)(_shard[0-9]+)?\n    sink-table: {}.$1\n{more}\n",
+            self.target.sink(),
+            self.target.name(),
+        );
+        std::fs::write(self.folder.path().join("p.yaml"), text).unwrap();
+    }
+
+    fn command(&self, words: &[&str]) -> Command {
+        let mut command = flott(words);
+        command.current_dir(self.folder.path());
+        command
+    }
+
+    /// Runs a command of `flott` in the folder, to its end.
+    fn flott(&self, words: &[&str]) -> Ended {
+        let ended = run(&mut self.command(words));
+        assert!(!format!("{ended:?}").contains(PASSWORD), "{ended:?}");
+        ended
+    }
+
+    /// Kills the process, if there is one, and resumes the job in another.
+    fn start(&mut self) {
+        self.kill();
+        let output =
+            File::options().create(true).append(true).open(self.folder.path().join("output")).unwrap();
+        let mut command =
+            self.command(&["run", "--state", "state", "-Dexecution.checkpointing.interval=200ms", "p.yaml"]);
+        command.stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
+        self.process = Some(command.spawn().unwrap());
+    }
+
+    fn kill(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            let _ = (process.kill(), process.wait());
+        }
+    }
+
+    /// Of all its processes.
+    fn output(&self) -> String {
+        std::fs::read_to_string(self.folder.path().join("output")).unwrap_or_default()
+    }
+
+    #[track_caller]
+    fn wait_for(&self, text: &str) {
+        eventually(|| self.output().contains(text).then_some(text), Some(text));
+    }
+
+    /// Waits until the target has the source's rows, in the source's columns.
+    #[track_caller]
+    fn await_equal(&mut self, table: &str) {
+        let schema = schema(&self.source);
+        let columns = self.source.rows(&format!(
+            "SELECT column_name FROM information_schema.columns WHERE table_schema = '{schema}' AND table_name = '{table}'"
+        ));
+        self.await_rows(
+            table,
+            &columns.join(", "),
+            &self.source.rows(&format!("SELECT {} FROM {table}", columns.join(", "))),
+        );
+    }
+
+    #[track_caller]
+    fn await_rows(&mut self, table: &str, columns: &str, rows: &[impl ToString]) {
+        let mut wanted = Vec::from_iter(rows.iter().map(ToString::to_string));
+        wanted.sort();
+        let look = || {
+            assert_eq!(
+                self.process.as_mut().and_then(|process| process.try_wait().unwrap()),
+                None,
+                "the job has ended"
+            );
+            (table, self.target.rows(table, columns))
+        };
+        eventually(look, (table, Some(wanted)));
+    }
+}
+
+impl Drop for Pipeline {
+    fn drop(&mut self) {
+        self.kill();
+        println!("{}", self.output());
+        if std::thread::panicking() {
+            return;
+        }
+        assert!(!self.output().contains(PASSWORD));
+        if self.source.product == Product::Postgres {
+            eventually(|| self.source.try_rows(&drop_slots(&self.source)).is_ok(), true);
+        }
+    }
+}
+
+fn drop_slots(source: &Database) -> String {
+    format!(
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = '{}'",
+        source.name
+    )
+}
+
+/// A source, and a target on the same server.
+fn pair(product: Product) -> Option<(Database, Target)> {
+    Some((product.database()?, Target::Jdbc(product.database()?)))
+}

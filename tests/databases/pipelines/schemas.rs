@@ -1,0 +1,77 @@
+//! What each `schema.change.behavior` makes of a migration.
+
+use super::{Pipeline, pair};
+use crate::servers::database::Product;
+use crate::servers::sql::eventually;
+
+fn started(behavior: &str) -> Option<Pipeline> {
+    let (source, target) = pair(Product::Postgres)?;
+    source.run(
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT); INSERT INTO t VALUES (1, 2, 3);
+         CREATE TABLE u (id INT PRIMARY KEY); INSERT INTO u VALUES (1); CREATE TABLE v (LIKE u INCLUDING ALL); INSERT INTO v VALUES (1)",
+    );
+    let mut pipeline = Pipeline::new(&source, &target, behavior);
+    pipeline.start();
+    pipeline.wait_for("tables: 3 following");
+    Some(pipeline)
+}
+
+fn behavior(name: &str) -> String {
+    format!("pipeline:\n  schema.change.behavior: {name}")
+}
+
+const MIGRATION: &str =
+    "BEGIN; ALTER TABLE t DROP a; ALTER TABLE t RENAME b TO c; ALTER TABLE t ADD d INT DEFAULT 7;
+    INSERT INTO t VALUES (2, 4, 5); TRUNCATE u; INSERT INTO u VALUES (2); DROP TABLE v; COMMIT";
+
+#[test]
+fn by_default_nothing_is_dropped() {
+    let Some(mut pipeline) = started("") else { return };
+    pipeline.source.run(MIGRATION);
+    pipeline.await_equal("t");
+    pipeline.await_rows("u", "id", &[1, 2]);
+    pipeline.await_rows("v", "id", &[1]);
+    pipeline.await_rows("t", "id, a, b", &["1|2|3", "2|NULL|NULL"]);
+    pipeline.wait_for("flott resync");
+    pipeline.flott(&["resync", "state", "u"]).succeeded();
+    pipeline.await_equal("u");
+}
+
+#[test]
+fn evolve_follows_all() {
+    let Some(mut pipeline) = started(&behavior("evolve")) else { return };
+    pipeline.source.run(MIGRATION);
+    pipeline.await_rows("t", "*", &["1|3|7", "2|4|5"]);
+    pipeline.await_equal("u");
+    eventually(|| pipeline.target.rows("v", "id"), None);
+}
+
+#[test]
+fn ignore_keeps_the_columns_that_the_target_has() {
+    let Some(mut pipeline) = started(&behavior("ignore")) else { return };
+    pipeline.source.run("ALTER TABLE t ADD d INT DEFAULT 7; INSERT INTO t VALUES (2, 4, 5, 6)");
+    pipeline.await_rows("t", "*", &["1|2|3", "2|4|5"]);
+}
+
+#[test]
+fn exception_stops_and_another_behavior_goes_on() {
+    let Some(mut pipeline) = started(&behavior("exception")) else { return };
+    pipeline.source.run("ALTER TABLE t ADD d INT DEFAULT 7; INSERT INTO t VALUES (2, 4, 5, 6)");
+    pipeline.wait_for("'schema.change.behavior' is 'exception'");
+    pipeline.write("");
+    pipeline.start();
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_change_that_the_target_refuses_waits_until_it_is_mended() {
+    let Some(mut pipeline) = started("") else { return };
+    let (target, name) = (pipeline.target.database().clone(), pipeline.target.name().to_string());
+    target.run(&format!("CREATE VIEW report AS SELECT a FROM {name}.t"));
+    pipeline.source.run("ALTER TABLE t ALTER a TYPE bigint; INSERT INTO t VALUES (2, 5000000000, 1); INSERT INTO u VALUES (2)");
+    pipeline.wait_for("the target refuses");
+    target.run("DROP VIEW report");
+    pipeline.start();
+    pipeline.await_equal("t");
+    pipeline.await_equal("u");
+}
