@@ -9,6 +9,7 @@ backlog        Such a job resumes, and catches up with transactions of 1,000 ins
 memory         The peak resident memory of such a job while it copies one transaction.
 sinks          One task copies a CSV file. Its time includes starting the process. The peer has one connection too.
 lookup         Keys from a CSV file are joined with 10,000 rows in PostgreSQL. The whole process counts.
+pipeline       A whole database is copied. pipeline.py states the method.
 stores         The sinks and lookups of ClickHouse, MongoDB, Redis, HBase, Hive and Iceberg. Each NAME_figures.py states its method.
 
 The servers run on this machine, and do not wait for the disk.
@@ -33,12 +34,13 @@ import iceberg_figures
 import lookup
 import mirror
 import mongodb_figures
+import pipeline
 import redis_figures
 import sinks
 from common import Failure, Figure
 from servers import Database, Search, serve
 
-FIGURES = ["snapshot", "log", "latency", "backlog", "memory", "sinks", "lookup", "stores"]
+FIGURES = ["snapshot", "log", "latency", "backlog", "memory", "sinks", "lookup", "pipeline", "stores"]
 STORES = {
     "clickhouse": clickhouse_figures.figures,
     "mongodb": mongodb_figures.figures,
@@ -79,7 +81,7 @@ def steps(args: argparse.Namespace, servers: ExitStack) -> Iterator[tuple[str, S
     rows: int = args.rows
 
     @cache
-    def server(product: str) -> Database:
+    def server(product: str, _number: int = 0) -> Database:
         return Database(product, *servers.enter_context(serve(product)))
 
     def on(product: str, measure: Callable[[Database, Path], Iterator[Figure]]) -> Step:
@@ -89,9 +91,9 @@ def steps(args: argparse.Namespace, servers: ExitStack) -> Iterator[tuple[str, S
 
         return step
 
-    def into(product: str, measure: Mirroring, size: int) -> Callable[[Database, Path], Iterator[Figure]]:
+    def into(product: str, measure: Mirroring, size: int, is_apart: bool = False) -> Callable[[Database, Path], Iterator[Figure]]:
         def copy(database: Database, work: Path) -> Iterator[Figure]:
-            with server(product).fresh() as sink:
+            with (server(product, 1) if is_apart else server(product)).fresh() as sink:
                 yield from measure(database, sink, work, size)
 
         return copy
@@ -115,6 +117,9 @@ def steps(args: argparse.Namespace, servers: ExitStack) -> Iterator[tuple[str, S
             yield "lookup", on(product, partial(lookup.join, rows=20 * rows))
         if "memory" in args.only:
             yield f"{product} memory", on(product, into(product, mirror.memory, 5 * rows))
+    if "pipeline" in args.only and "postgres" in args.on:
+        for measure, size in ((pipeline.first_copy, 10 * rows), (pipeline.backlog, rows), (pipeline.many_tables, rows // 2)):
+            yield f"pipeline {measure.__name__}", on("postgres", into("postgres", measure, size, is_apart=True))
     if "sinks" in args.only and "search" in args.on:
         yield "search sink", index
     for name, figures in STORES.items():

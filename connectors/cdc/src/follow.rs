@@ -100,6 +100,15 @@ pub trait Inspector {
     }
 }
 
+/// The options that only a pipeline has.
+#[derive(Clone, Copy, Default)]
+pub struct Choices {
+    /// MySQL's `TINYINT(1)` is a boolean.
+    pub has_booleans: bool,
+    /// A table is copied although the log lacks what its foreign keys do to it.
+    pub ignores_cascades: bool,
+}
+
 /// A database that pipelines can read.
 pub trait Followed: Database {
     const DIALECT: &'static str;
@@ -108,7 +117,7 @@ pub trait Followed: Database {
     fn place(settings: &Self::Settings) -> String;
 
     /// `pattern` is a scan without columns.
-    fn inspect(settings: &Self::Settings, pattern: &Table, has_booleans: bool) -> Result<Box<dyn Inspector>>;
+    fn inspect(settings: &Self::Settings, pattern: &Table, choices: Choices) -> Result<Box<dyn Inspector>>;
 
     fn query(settings: &Self::Settings, name: &TableName, columns: &[Column]) -> Result<QuerySource>;
 
@@ -173,7 +182,7 @@ pub trait Log {
 /// `options` are those of the database's table connector, without the names of tables.
 pub fn upstream<D: Followed>(
     options: &BTreeMap<String, String>,
-    has_booleans: bool,
+    choices: Choices,
 ) -> Result<Arc<dyn Upstream>> {
     let mut info = TableInfo { options: options.clone(), ..TableInfo::default() };
     info.options.extend([D::NAMESPACE, "table-name"].map(|key| (key.into(), ".*".into())));
@@ -189,13 +198,13 @@ pub fn upstream<D: Followed>(
         .about(key)
         .with_remedy("to keep the rows of a truncated table, use the sink's 'exclude.schema.changes'"));
     }
-    Ok(Arc::new(Opened::<D> { pattern, settings, has_booleans }))
+    Ok(Arc::new(Opened::<D> { pattern, settings, choices }))
 }
 
 struct Opened<D: Database> {
     pattern: Table,
     settings: D::Settings,
-    has_booleans: bool,
+    choices: Choices,
 }
 
 impl<D: Followed> Upstream for Opened<D> {
@@ -216,7 +225,7 @@ impl<D: Followed> Upstream for Opened<D> {
     }
 
     fn inspect(&self) -> Result<Box<dyn Inspector>> {
-        D::inspect(&self.settings, &self.pattern, self.has_booleans)
+        D::inspect(&self.settings, &self.pattern, self.choices)
     }
 
     fn query(&self, name: &TableName, columns: &[Column]) -> Result<QuerySource> {

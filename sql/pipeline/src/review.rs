@@ -55,7 +55,7 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
     plan.links.iter().for_each(|link| sources[link.target].push(link));
     for (wanted, links) in plan.targets.iter().zip(sources).take(if is_thorough { usize::MAX } else { 1 }) {
         let (name, found) = (&wanted.name, client.describe(&wanted.name)?);
-        for link in links {
+        for link in &links {
             let rows = if link.rows > 0 { format!(", about {} rows", link.rows) } else { String::new() };
             _ = writeln!(review.tables, "-- {} to {name}{rows}", link.source.name);
             let left_out = link.source.left_out.iter().map(|column| {
@@ -75,7 +75,7 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
             wanted,
             known: None,
             renamed: &[],
-            mark: &pipeline.mark(),
+            mark: &pipeline.mark(&links[0].source.name),
         };
         match evolution.steps(found) {
             Ok(steps) => {

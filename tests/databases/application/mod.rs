@@ -3,6 +3,7 @@
 mod alerts;
 mod board;
 mod product_search;
+mod warehouse;
 
 use std::net::SocketAddr;
 use std::process::Command;

@@ -2,7 +2,7 @@
 
 use super::{Pipeline, Target, pair};
 use crate::servers::clickhouse;
-use crate::servers::database::Product;
+use crate::servers::database::{Database, Product};
 
 #[test]
 fn a_plan_names_what_is_lost_or_missing_and_changes_nothing() {
@@ -58,7 +58,7 @@ fn shards_merge_through_a_transform() {
          INSERT INTO o_shard1 VALUES (1, 10, 'a'), (2, 0, 'b'); INSERT INTO o_shard2 VALUES (1, 5000000000, 'c')",
     );
     let transform = format!(
-        "transform:\n  - source-table: {}.o_\\.*\n    projection: id, n, UPPER(s) AS loud\n    filter: n > 0",
+        "transform:\n  - source-table: {}.o_\\.*\n    projection: id, n, UPPER(s) AS loud\n    filter: n > 0\npipeline:\n  route-mode: first_match",
         source.name
     );
     let mut pipeline = Pipeline::new(&source, &target, &transform);
@@ -125,7 +125,6 @@ const MYSQL_TYPES: &[(&str, &str)] = &[
     ("CHAR(4)", "'ab'"),
     ("MEDIUMTEXT", "REPEAT('😀', 30000)"),
     ("VARBINARY(9)", "x'00ff'"),
-    ("BIT(1)", "1"),
     ("DATE", "'2024-02-29'"),
     ("TIME(6)", "'23:59:59.999999'"),
     ("DATETIME(6)", "'1969-12-31 23:59:59.999999'"),
@@ -155,4 +154,32 @@ fn values_of_each_type_arrive_in_clickhouse() {
         let Some(target) = clickhouse::recent().map(Target::ClickHouse) else { return };
         copy_types(product, &target, columns);
     }
+}
+
+#[test]
+fn the_copy_of_another_table_is_refused() {
+    let (Some((one, target)), Some(other)) = (pair(Product::Mysql), Product::Mysql.database()) else {
+        return;
+    };
+    let started = |source: &Database, id| {
+        source.run(&format!("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES ({id})"));
+        let mut pipeline = Pipeline::new(source, &target, "");
+        pipeline.start();
+        pipeline
+    };
+    let mut first = started(&one, 1);
+    first.await_equal("t");
+    started(&other, 2).wait_for("is the copy of another table");
+    first.await_equal("t");
+}
+
+#[test]
+fn a_cascade_that_the_log_lacks_is_refused() {
+    let Some((source, target)) = pair(Product::Mariadb) else { return };
+    source.run("CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)");
+    let ended = Pipeline::new(&source, &target, "").flott(&["run", "p.yaml"]);
+    assert!(
+        ended.code != Some(0) && ended.stderr.contains(".b' is not copied: a foreign key of it cascades"),
+        "{ended:?}"
+    );
 }

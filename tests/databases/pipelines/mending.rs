@@ -81,7 +81,7 @@ fn loses_its_log(mut pipeline: Pipeline, lose: impl FnOnce()) {
     pipeline.source.run(ROWS);
     pipeline.start();
     pipeline.wait_for("tables: 1 following");
-    std::thread::sleep(std::time::Duration::from_secs(1));
+    pipeline.await_checkpoint();
     pipeline.kill();
     pipeline.source.run(MISSED);
     lose();

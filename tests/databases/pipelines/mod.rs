@@ -8,6 +8,8 @@ mod schemas;
 mod targets;
 
 use std::fs::File;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
@@ -31,7 +33,7 @@ fn schema(source: &Database) -> &str {
 }
 
 impl Pipeline {
-    /// Copies all tables under their own names. `more` is appended to the list of routes.
+    /// Copies all tables under their own names. `more` is appended to the file; with `first_match`, all `o_…` merge into `o`.
     fn new(source: &Database, target: &Target, more: &str) -> Self {
         let pipeline = Pipeline {
             source: source.clone(),
@@ -50,9 +52,14 @@ impl Pipeline {
             Product::Postgres => format!("type: postgres\n  slot.name: {name}\n  tables: {name}.public.\\.*"),
             _ => format!("type: mysql\n  tables: {name}.\\.*"),
         };
+        let first = if more.contains("first_match") {
+            format!("  - source-table: {schema}.o_\\.*\n    sink-table: {}.o\n", self.target.name())
+        } else {
+            String::new()
+        };
         let text = format!(
             "source:\n  {own}\n  hostname: 127.0.0.1\n  port: {port}\n  username: {user}\n  password: {password}\nsink:\n{}\n\
-             route:\n  - source-table: {schema}.(\\.*?)(_shard[0-9]+)?\n    sink-table: {}.$1\n{more}\n",
+             route:\n{first}  - source-table: {schema}.(\\.*)\n    sink-table: {}.$1\n{more}\n",
             self.target.sink(),
             self.target.name(),
         );
@@ -79,13 +86,16 @@ impl Pipeline {
             File::options().create(true).append(true).open(self.folder.path().join("output")).unwrap();
         let mut command =
             self.command(&["run", "--state", "state", "-Dexecution.checkpointing.interval=200ms", "p.yaml"]);
-        command.stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
+        command.process_group(0).stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
         self.process = Some(command.spawn().unwrap());
     }
 
     fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
-            let _ = (process.kill(), process.wait());
+            // The job is a child of the command, and would end in order without it.
+            // SAFETY: touches no memory; an id is not reused while its group has members.
+            unsafe { libc::killpg(process.id() as i32, libc::SIGKILL) };
+            let _ = process.wait();
         }
     }
 
@@ -97,6 +107,20 @@ impl Pipeline {
     #[track_caller]
     fn wait_for(&self, text: &str) {
         eventually(|| self.output().contains(text).then_some(text), Some(text));
+    }
+
+    /// Waits for one that begins after this call.
+    fn await_checkpoint(&self) {
+        let inside =
+            |folder: PathBuf| folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+        let complete = || {
+            let all = inside(self.folder.path().join("state/flott-state")).flat_map(inside);
+            Vec::from_iter(all.filter(|folder| folder.join("_metadata").exists()))
+        };
+        for _ in 0..3 {
+            let before = complete();
+            eventually(|| complete().iter().any(|folder| !before.contains(folder)), true);
+        }
     }
 
     /// Waits until the target has the source's rows, in the source's columns.

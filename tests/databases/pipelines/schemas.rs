@@ -13,6 +13,7 @@ fn started(behavior: &str) -> Option<Pipeline> {
     let mut pipeline = Pipeline::new(&source, &target, behavior);
     pipeline.start();
     pipeline.wait_for("tables: 3 following");
+    pipeline.await_checkpoint();
     Some(pipeline)
 }
 
@@ -74,4 +75,43 @@ fn a_change_that_the_target_refuses_waits_until_it_is_mended() {
     pipeline.start();
     pipeline.await_equal("t");
     pipeline.await_equal("u");
+}
+
+#[test]
+fn evolve_stops_at_a_column_that_the_target_cannot_drop() {
+    let Some(pipeline) = started(&behavior("evolve")) else { return };
+    pipeline
+        .target
+        .database()
+        .run(&format!("CREATE VIEW report AS SELECT a FROM {}.t", pipeline.target.name()));
+    pipeline.source.run("ALTER TABLE t DROP a");
+    pipeline.wait_for("the target refuses");
+}
+
+#[test]
+fn old_rows_get_the_default_of_a_new_column_in_mysql() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (2)");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    for step in 0..4 {
+        pipeline.await_equal("t");
+        source.run(&format!("ALTER TABLE t ADD c{step} INT DEFAULT 5"));
+    }
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_partition_that_has_come_and_gone_stops_nothing() {
+    let Some(mut pipeline) = started(&behavior("evolve")) else { return };
+    pipeline.source.run(
+        "CREATE TABLE p (id INT PRIMARY KEY) PARTITION BY RANGE (id);
+        CREATE TABLE low PARTITION OF p FOR VALUES FROM (0) TO (10); INSERT INTO p VALUES (1)",
+    );
+    pipeline.await_equal("p");
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    pipeline.source.run("CREATE TABLE high PARTITION OF p FOR VALUES FROM (10) TO (20); INSERT INTO p VALUES (2), (11); DROP TABLE high");
+    pipeline.start();
+    pipeline.await_equal("p");
 }

@@ -10,7 +10,7 @@ use super::catalog::{self, Listed};
 use super::dump::Dump;
 use super::options::MySql;
 use super::server::Server;
-use crate::client::{optional, quote};
+use crate::client::{TextRow, optional, quote};
 use crate::values::{Mapping, Reading, ZeroDates};
 
 pub fn check(server: &mut Server, capture: &Capture<MySql>, all: &[Listed]) -> Result<()> {
@@ -102,8 +102,7 @@ pub fn replication(
     }
     let Some(status) = status else { return Ok(()) };
     for &database in databases {
-        let lists = |at| status.text(at).split(',').any(|name| name == database);
-        if if status.text(2).is_empty() { lists(3) } else { !lists(2) } {
+        if !is_logged(&status, database) {
             problems.add(
                 format!("the database '{database}' is left out of the binary log"),
                 "change the server's --binlog-do-db or --binlog-ignore-db",
@@ -151,19 +150,28 @@ fn table(
     Ok(())
 }
 
-fn warn_of_cascades(server: &mut Server, capture: &Capture<MySql>, all: &[Listed]) -> Result<()> {
+/// By the lists in the status of the binary log.
+pub fn is_logged(status: &TextRow, database: &str) -> bool {
+    let lists = |at| status.text(at).split(',').any(|name| name == database);
+    if status.text(2).is_empty() { !lists(3) } else { lists(2) }
+}
+
+/// `table` is quoted.
+pub fn has_unlogged_cascades(server: &mut Server, table: &str) -> Result<bool> {
     if server.variable("innodb_native_foreign_keys") == "OFF" {
-        return Ok(());
+        return Ok(false);
     }
+    // MariaDB's catalog hides foreign keys from a user who may only read.
+    let created = optional(server.connection.query(&format!("SHOW CREATE TABLE {table}")))?;
+    let cascades = |line: &str| {
+        line.contains(" FOREIGN KEY (") && (line.contains(" CASCADE") || line.contains(" SET NULL"))
+    };
+    Ok(created.iter().flatten().any(|row| row.text(1).lines().any(cascades)))
+}
+
+fn warn_of_cascades(server: &mut Server, capture: &Capture<MySql>, all: &[Listed]) -> Result<()> {
     for listed in capture.tables.iter().flat_map(|scan| catalog::selected(scan, all)) {
-        // MariaDB's catalog hides foreign keys from a user who may only read.
-        let created =
-            optional(server.connection.query(&format!("SHOW CREATE TABLE {}", listed.name.quoted())))?;
-        let text = created.iter().flatten().next().map_or("", |row| row.text(1));
-        let cascades = |line: &str| {
-            line.contains(" FOREIGN KEY (") && (line.contains(" CASCADE") || line.contains(" SET NULL"))
-        };
-        if text.lines().any(cascades) {
+        if has_unlogged_cascades(server, &listed.name.quoted())? {
             notices::say(&format!(
                 "a foreign key of '{}' cascades, and {} does not log what that changes; delete and update its rows by statements of their own",
                 listed.name,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flott_cdc::follow::{self, Followed, Inspector, SourceColumn, SourceTable, Upstream};
+use flott_cdc::follow::{self, Choices, Followed, Inspector, SourceColumn, SourceTable, Upstream};
 use flott_cdc::{Problems, Table, decode_progress};
 use flott_connector_base::mirror::TableName;
 use flott_connector_base::retry::{Stop, transient};
@@ -17,7 +17,7 @@ use super::check;
 use super::options::{MySql, Settings};
 use super::progress::{Position, Progress, file_number};
 use super::server::Server;
-use crate::client::{TextRow, quote};
+use crate::client::{TextRow, optional, quote};
 use crate::driver::portable_field;
 
 /// Above the 10 s for which a commit waits for a semi-synchronous replica by default.
@@ -25,13 +25,15 @@ const VISIBLE_WITHIN: Duration = Duration::from_secs(60);
 const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
 /// No such database, or no such table. A user without rights gets another code.
 const MISSING: [u16; 2] = [1049, 1146];
+const UNLOGGED_CASCADES: &str = "a foreign key of it cascades, and this server does not log what that changes: exclude the table, \
+    or set 'scan.unlogged-cascades.ignored: true' if no statement relies on the cascade";
 
-/// `options` are those of `mysql-cdc`. With `has_booleans`, that is what a `TINYINT(1)` is.
-pub fn upstream(options: &BTreeMap<String, String>, has_booleans: bool) -> Result<Arc<dyn Upstream>> {
+/// `options` are those of `mysql-cdc`.
+pub fn upstream(options: &BTreeMap<String, String>, choices: Choices) -> Result<Arc<dyn Upstream>> {
     // A `TIMESTAMP` is copied as an instant, so the server's zone does not matter.
     let mut options = options.clone();
     options.entry("server-time-zone".into()).or_insert("UTC".into());
-    follow::upstream::<MySql>(&options, has_booleans)
+    follow::upstream::<MySql>(&options, choices)
 }
 
 fn ordinal(position: &Position) -> u64 {
@@ -45,8 +47,8 @@ impl Followed for MySql {
         url.hosts.iter().map(|(host, port)| format!("{host}:{}", port.unwrap_or_default())).collect()
     }
 
-    fn inspect(settings: &Settings, _pattern: &Table, has_booleans: bool) -> Result<Box<dyn Inspector>> {
-        Ok(Box::new(Source { server: Server::open(&settings.login)?, has_booleans }))
+    fn inspect(settings: &Settings, _pattern: &Table, choices: Choices) -> Result<Box<dyn Inspector>> {
+        Ok(Box::new(Source { server: Server::open(&settings.login)?, choices }))
     }
 
     fn query(settings: &Settings, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
@@ -64,7 +66,7 @@ impl Followed for MySql {
 
 struct Source {
     server: Server,
-    has_booleans: bool,
+    choices: Choices,
 }
 
 fn name_in(row: &TextRow) -> TableName {
@@ -133,7 +135,7 @@ impl Inspector for Source {
             &format!("{within} ORDER BY ORDINAL_POSITION"),
         )? {
             let Some((table, _)) = all.get_mut(&name_in(&row)) else { continue };
-            let field = portable_field(row.text(2), row.text(3), self.has_booleans);
+            let field = portable_field(row.text(2), row.text(3), self.choices.has_booleans);
             table.columns.push(SourceColumn {
                 field,
                 id: 0,
@@ -152,7 +154,19 @@ impl Inspector for Source {
         let (parts, mut by_table) =
             (self.catalog("INDEX_NAME, COLUMN_NAME, NULLABLE", "STATISTICS", &unique)?, BTreeMap::new());
         parts.iter().for_each(|part| by_table.entry(name_in(part)).or_insert_with(Vec::new).push(part));
+        let status = optional(self.server.status())?;
         for (name, (table, _)) in &mut all {
+            if status.as_ref().is_some_and(|status| !check::is_logged(status, &name.schema)) {
+                table.obstacles.push(
+                    "its database is left out of the binary log: change --binlog-do-db or --binlog-ignore-db"
+                        .into(),
+                );
+            }
+            if !self.choices.ignores_cascades
+                && check::has_unlogged_cascades(&mut self.server, &quote::table(&name.schema, &name.table))?
+            {
+                table.obstacles.push(UNLOGGED_CASCADES.into());
+            }
             table.key = by_table.get(name).map(|parts| Source::key(table, parts)).unwrap_or_default();
         }
         // One may have been dropped between the queries.
@@ -163,11 +177,11 @@ impl Inspector for Source {
         Ok(None)
     }
 
-    fn problems(&mut self, tables: &[TableName]) -> Result<Vec<String>> {
+    fn problems(&mut self, _tables: &[TableName]) -> Result<Vec<String>> {
         let (mut problems, user) = (Problems::default(), check::user(&mut self.server)?);
         check::settings(&self.server, &mut problems);
-        let databases = Vec::from_iter(tables.iter().map(|name| &*name.schema));
-        check::replication(&mut self.server, &databases, &user, &Stop::default(), &mut problems)?;
+
+        check::replication(&mut self.server, &[], &user, &Stop::default(), &mut problems)?;
         Ok(problems.each())
     }
 

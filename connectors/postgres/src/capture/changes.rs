@@ -247,7 +247,10 @@ impl<'a> Changes<'a> {
         let needs_rows = |table: &&Captured| {
             let is_known = table.fingerprint.as_ref().is_none_or(|print| print.files.contains_key(&leaf.oid));
             let scan = self.capture.tables.iter().find(|scan| scan.id == table.scan);
-            !is_known && scan.is_some_and(|scan| scan.holds_table() && !scan.skips_truncations())
+            !is_known
+                && scan.is_some_and(|scan| {
+                    scan.follower.is_some() || scan.holds_table() && !scan.skips_truncations()
+                })
         };
         let Some(table) =
             self.tables.iter().filter(|table| table.oid == root && !table.is_left_out()).find(needs_rows)
@@ -256,6 +259,13 @@ impl<'a> Changes<'a> {
         };
         if self.control.query(&format!("SELECT 1 FROM pg_inherits WHERE inhrelid = {}", leaf.oid))?.is_empty()
         {
+            let own = self.tables.iter().filter(|table| table.oid == root);
+            let scans =
+                self.capture.tables.iter().filter(|scan| own.clone().any(|table| table.scan == scan.id));
+            let cause = || Event::Emptied(format!("its partition {} was detached or dropped", leaf.name));
+            if scans.filter(|scan| scan.report(cause)).count() > 0 {
+                return Ok(());
+            }
             return Err(Error::configuration(format!(
                 "table '{}': its partition {}.{} was detached or dropped before the job had read its changes",
                 table.name, leaf.schema, leaf.name

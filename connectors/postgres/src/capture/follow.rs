@@ -33,7 +33,12 @@ const DIGEST: &str = "WITH own AS (SELECT oid, xmin FROM pg_class WHERE oid >= 1
 
 /// `options` are those of `postgres-cdc`.
 pub fn upstream(options: &BTreeMap<String, String>) -> Result<Arc<dyn Upstream>> {
-    follow::upstream::<Postgres>(options, false)
+    follow::upstream::<Postgres>(options, follow::Choices::default())
+}
+
+/// A pipeline takes tables out of its publication, so no other job may come to share it.
+pub fn publication_stem(slot: &str) -> String {
+    format!("copy_{slot}")
 }
 
 /// The type of a column in [`flott_cdc::Event::Columns`].
@@ -49,7 +54,11 @@ impl Followed for Postgres {
         format!("{}/{}", hosts.join(","), login.database)
     }
 
-    fn inspect(settings: &Settings, pattern: &Table, _has_booleans: bool) -> Result<Box<dyn Inspector>> {
+    fn inspect(
+        settings: &Settings,
+        pattern: &Table,
+        _choices: follow::Choices,
+    ) -> Result<Box<dyn Inspector>> {
         let (connection, settings, pattern) = (primary(settings)?, settings.clone(), pattern.clone());
         Ok(Box::new(Server { connection, settings, pattern }))
     }
@@ -241,8 +250,13 @@ impl Inspector for Server {
         let name = settings.slot.as_deref().unwrap_or("flink");
         let needs_slot = slot::find(connection, name)?.is_none();
         check::server(connection, &settings.login.user, needs_slot, &mut problems)?;
-        let publication =
-            Publication::choose(connection, settings.publication.as_deref(), name, None, &catalog)?;
+        let publication = Publication::choose(
+            connection,
+            settings.publication.as_deref(),
+            &publication_stem(name),
+            None,
+            &catalog,
+        )?;
         publication.check(&catalog, settings.may_publish, &mut problems);
         Ok(problems.each())
     }

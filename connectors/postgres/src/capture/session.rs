@@ -209,8 +209,13 @@ impl<'a> Session<'a> {
         let fleeting = self
             .fleeting_publication(given)
             .filter(|_| self.settings.may_publish && capture.startup() != Startup::Committed);
+        let stem = if capture.tables[0].follower.is_some() {
+            super::follow::publication_stem(&name)
+        } else {
+            given.into()
+        };
         let mut publication =
-            Publication::choose(control, chosen.map(String::as_str), given, fleeting.as_deref(), catalog)?;
+            Publication::choose(control, chosen.map(String::as_str), &stem, fleeting.as_deref(), catalog)?;
         if self.settings.may_publish {
             publication.publish_generated_columns(control, catalog)?;
         }

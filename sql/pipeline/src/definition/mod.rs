@@ -96,9 +96,9 @@ impl Pipeline {
         !is_own && self.tables.matches(name) && !self.excluded.as_ref().is_some_and(|list| list.matches(name))
     }
 
-    /// The comment of each table that it creates.
-    pub(crate) fn mark(&self) -> String {
-        format!("{MARK}{}", self.upstream.place().replace(['\'', '\\'], ""))
+    /// The comment of a target that it creates for this table.
+    pub(crate) fn mark(&self, source: &TableName) -> String {
+        format!("{MARK}{source} at {}", self.upstream.place()).replace(['\'', '\\'], "")
     }
 
     /// Like `postgresql to jdbc`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flott_cdc::follow::Upstream;
+use flott_cdc::follow::{Choices, Upstream};
 use flott_connector_base::mirror::Mirror;
 use flott_schema::config::parse_duration;
 use flott_schema::nearest::nearest;
@@ -39,7 +39,10 @@ fn unknown_type(kind: &Text, known: &[&str]) -> Error {
 /// `listed` is the text of `tables`.
 pub(super) fn source(mut block: Block, tables: &Patterns, listed: &Text) -> Result<Arc<dyn Upstream>> {
     let kind = block.required("type")?;
-    let has_booleans = block.flag("treat-tinyint1-as-boolean.enabled")? == Some(true);
+    let choices = Choices {
+        has_booleans: block.flag("treat-tinyint1-as-boolean.enabled")? == Some(true),
+        ignores_cascades: block.flag("scan.unlogged-cascades.ignored")? == Some(true),
+    };
     ["name", "include-comments.enabled"].into_iter().for_each(|key| drop(block.take(key)));
     if let Some(text) = block.take("metadata.list") {
         return Err(text
@@ -54,7 +57,7 @@ pub(super) fn source(mut block: Block, tables: &Patterns, listed: &Text) -> Resu
                 "write `database.table`, with `\\.` for any character",
             );
         }
-        "mysql" => flott_mysql::upstream(&block.rest(), has_booleans),
+        "mysql" => flott_mysql::upstream(&block.rest(), choices),
         "postgres" | "postgresql" => {
             let given = block.take("database-name").or(block.take("database")).map(|text| text.value);
             let mut databases = given.iter().chain(&tables.databases);

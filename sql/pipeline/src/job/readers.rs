@@ -4,6 +4,7 @@
 //! keys that the log has *touched* since its start, and leaves those alone. Any other row is at least as new as the log.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, RwLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
@@ -32,6 +33,7 @@ const PART_ROWS: u64 = 400_000;
 const PARTS_MAX: u64 = 256;
 /// A sweep holds so many hashes of keys at once, and takes several passes over a larger table.
 const SWEPT_KEYS_MAX: u64 = 32 << 20;
+const LOG_POLL: Duration = Duration::from_millis(20);
 const IDLE: Duration = Duration::from_secs(60);
 
 pub enum Kind {
@@ -48,6 +50,8 @@ pub struct Work {
     /// The capture's, when the work began. `None` where no log is read.
     progress: Option<Arc<[u8]>>,
     touched: RwLock<HashSet<u64>>,
+    /// How far the supervisor has dealt with the log.
+    position: AtomicU64,
     stop: Stop,
     outcome: Mutex<Outcome>,
     pub began: Instant,
@@ -70,14 +74,18 @@ impl Work {
         progress: Option<Arc<[u8]>>,
         parts: Option<Vec<Part>>,
     ) -> Arc<Self> {
-        let (outcome, (touched, stop)) =
+        let (outcome, (touched, position, stop)) =
             (Mutex::new(Outcome { parts, open: 1, ..Outcome::default() }), Default::default());
-        Arc::new(Work { kind, sources, progress, touched, stop, outcome, began: Instant::now() })
+        Arc::new(Work { kind, sources, progress, touched, position, stop, outcome, began: Instant::now() })
     }
 
     /// Call it before the log's rows with these keys are written.
     pub fn touch(&self, keys: &[u64]) {
         self.touched.write().unwrap_or_else(PoisonError::into_inner).extend(keys);
+    }
+
+    pub fn note_position(&self, position: u64) {
+        self.position.store(position, Ordering::Release);
     }
 
     pub fn touched_keys(&self) -> usize {
@@ -293,6 +301,13 @@ impl Reader {
                 })?;
             }
             present.sort_unstable();
+            if work.progress.is_some() {
+                // A `TRUNCATE` may have taken the keys, and its event then ends the sweep.
+                let end = Retry::default().run(&work.stop, || self.pool.upstream.inspect()?.end())?;
+                while work.position.load(Ordering::Acquire) < end {
+                    work.stop.sleep(LOG_POLL)?;
+                }
+            }
             let (mut gone, mut count) = (Vec::new(), 0);
             mirror.scan(&keys, &mut |rows| {
                 let own = hashes(&rows, &keys.key)?;

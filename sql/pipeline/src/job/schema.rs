@@ -30,6 +30,7 @@ const RARE_POLL: Duration = Duration::from_secs(30);
 const TIME_SHARE: u32 = 20;
 /// A table with more is read again.
 const TOLERATED_MAX: usize = 200;
+const FORMER_TARGETS_MAX: usize = 5000;
 const FOLLOW_ALL: &str = "to follow it, set the sink's 'exclude.schema.changes' to [drop.table]";
 
 type LinkName = (TableName, TableName);
@@ -43,6 +44,8 @@ struct Outlook {
     steps: Steps,
     /// The comment of the table, if it exists.
     comment: Option<String>,
+    /// The comments that this pipeline may have given it, one for each source.
+    marks: Vec<String>,
     renamed: Vec<(String, String)>,
 }
 
@@ -52,7 +55,7 @@ impl Session<'_> {
         let events = self.log.as_ref().map(|log| log.take_events()).unwrap_or_default();
         let is_news = |(at, event): &(usize, Event)| match event {
             Event::Columns(logged) => !drift::fits(&self.tables.links[*at].state.source, logged, &[]),
-            event => matches!(event, Event::ColumnDropped(_)),
+            event => matches!(event, Event::ColumnDropped(_) | Event::Rewritten(_) | Event::Doubt(_)),
         };
         let named = Vec::from_iter(
             events.iter().map(|(at, event)| (link_name(&self.tables.links[*at].state), event)),
@@ -92,11 +95,19 @@ impl Session<'_> {
                 self.tables.links[at].state.last_change = Some((now_ms(), cause.clone()));
                 return Ok(());
             }
-            Event::Emptied(cause) => (cause.clone(), true),
+            Event::Emptied(cause) => {
+                // The rows that the target had before go with the table's.
+                let target = self.tables.links[at].target;
+                self.tables.targets[target].state.keeps_rows &=
+                    self.tables.links.iter().filter(|link| link.target == target).count() > 1;
+                (cause.clone(), true)
+            }
             Event::Doubt(cause) => (cause.clone(), true),
             Event::Rewritten(cause) => (cause.clone(), false),
             _ => return Ok(()),
         };
+        // Without ids, the catalog does not tell whether a new column has values.
+        self.tables.links[at].state.may_lack_columns = source.id == 0;
         self.reread(at, cause, may_lack_rows);
         Ok(())
     }
@@ -165,7 +176,9 @@ impl Session<'_> {
             before.links = self.tables.links.iter().map(|link| link.current(link.work.as_deref())).collect();
             before.targets = self.tables.targets.iter().map(|target| target.state.clone()).collect();
         }
+        self.is_changing = true;
         self.change(plan, before, is_first)?;
+        self.is_changing = false;
         self.restart_log().map(|()| true)
     }
 
@@ -183,10 +196,10 @@ impl Session<'_> {
         if planned.len() != self.tables.links.len() || !self.tables.links.iter().all(is_same) {
             return false;
         }
-        self.tables
-            .links
-            .iter_mut()
-            .for_each(|link| link.state.source = planned[&link_name(&link.state)].clone());
+        for Link { state, .. } in &mut self.tables.links {
+            state.source = planned[&link_name(state)].clone();
+            state.may_lack_columns &= state.phase != Phase::Following;
+        }
         true
     }
 
@@ -227,14 +240,21 @@ impl Session<'_> {
         for (at, wanted) in plan.targets.iter().enumerate() {
             if running.get(&wanted.name).is_none_or(|target| target.wanted != *wanted) {
                 let own = plan.links.iter().zip(&drifts).filter(|(link, _)| link.target == at);
+                let marks = Vec::from_iter(own.clone().map(|(link, _)| pipeline.mark(&link.source.name)));
                 let renamed = Vec::from_iter(
                     own.flat_map(|(_, drift)| drift.iter().flat_map(|drift| drift.renamed.clone())),
                 );
                 let found = self.applier.client()?.describe(&wanted.name)?;
                 let comment = found.as_ref().map(|found| found.comment.clone());
-                let steps =
-                    self.steps(&pipeline.policy, wanted, known.get(&wanted.name).copied(), &renamed, found)?;
-                outlooks.insert(at, Outlook { steps, comment, renamed });
+                let steps = self.steps(
+                    &pipeline.policy,
+                    wanted,
+                    known.get(&wanted.name).copied(),
+                    &renamed,
+                    &marks[0],
+                    found,
+                )?;
+                outlooks.insert(at, Outlook { steps, comment, marks, renamed });
             }
         }
         // Nothing may be written to a table while it is altered, or once it is no longer wanted.
@@ -274,6 +294,10 @@ impl Session<'_> {
             )?;
         }
         old_links.values_mut().for_each(Link::pause);
+        let planned = BTreeSet::from_iter(plan.targets.iter().map(|wanted| &wanted.name));
+        let left = before.targets.iter().filter(|state| !planned.contains(&state.name));
+        self.former_targets.extend(left.map(|state| (state.name.clone(), state.keeps_rows)));
+        self.former_targets.drain(..self.former_targets.len().saturating_sub(FORMER_TARGETS_MAX));
         dropped.iter().try_for_each(|state| self.drop_link(state))
     }
 
@@ -283,9 +307,10 @@ impl Session<'_> {
         wanted: &Wanted,
         state: Option<&TargetState>,
         renamed: &[(String, String)],
+        mark: &str,
         found: Option<Described>,
     ) -> Result<Steps> {
-        let (known, mark) = (state.map(|state| &*state.known), &self.task.pipeline.mark());
+        let known = state.map(|state| &*state.known);
         Evolution { mirror: &*self.mirror, policy, wanted, known, renamed, mark }.steps(found)
     }
 
@@ -335,14 +360,20 @@ impl Session<'_> {
         outlook: &mut Outlook,
     ) -> Result<Target> {
         let (pipeline, name) = (&*self.task.pipeline, &wanted.name);
-        let is_foreign =
-            state.is_none() && outlook.comment.as_ref().is_some_and(|comment| *comment != pipeline.mark());
+        let former = self
+            .former_targets
+            .extract_if(.., |(own, _)| own == name)
+            .last()
+            .filter(|_| outlook.comment.is_some());
+        let is_foreign = state.is_none()
+            && former.is_none()
+            && outlook.comment.as_ref().is_some_and(|comment| !outlook.marks.contains(comment));
         if let Some(comment) = outlook
             .comment
             .as_ref()
             .filter(|one| is_foreign && one.starts_with(MARK) && !pipeline.shares_targets)
         {
-            return Err(Error::configuration(format!("the target '{name}' belongs to another pipeline, by its comment: {comment}"))
+            return Err(Error::configuration(format!("the target '{name}' is the copy of another table, by its comment: {comment}"))
                 .with_remedy("route the table elsewhere, or drop that one; if both write to it, set 'shared-targets: true' under `pipeline:` in both"));
         }
         for ddl in outlook.steps.ddl.clone() {
@@ -363,7 +394,7 @@ impl Session<'_> {
                     let found = self.applier.client()?.describe(name)?;
                     outlook.steps = Steps {
                         reread: outlook.steps.reread.take(),
-                        ..self.steps(&Policy::none(), wanted, state, &outlook.renamed, found)?
+                        ..self.steps(&Policy::none(), wanted, state, &outlook.renamed, "", found)?
                     };
                     break;
                 }
@@ -385,6 +416,7 @@ impl Session<'_> {
         let mut state =
             state.filter(|_| outlook.comment.is_some() || self.tables.is_stream).cloned().unwrap_or_default();
         (state.name, state.known) = (name.clone(), outlook.steps.known(wanted).into());
+        state.keeps_rows |= former.is_some_and(|(_, keeps_rows)| keeps_rows);
         if is_foreign && !pipeline.shares_targets && self.has_rows(&layout)? {
             state.keeps_rows = true;
             self.say(format!("the target '{name}' has rows already, and keeps those that the source lacks; `flott resync` removes them"));
@@ -437,8 +469,17 @@ impl Session<'_> {
             };
             let (source, target, rule) = (link.source.clone(), target.state.name.clone(), link.shape.rule);
             let last_change = (!is_job_new).then(|| (now_ms(), "new table".into()));
-            let state =
-                LinkState { scan, source, target, rule, tolerated: Vec::new(), phase, rows: 0, last_change };
+            let state = LinkState {
+                scan,
+                source,
+                target,
+                rule,
+                tolerated: Vec::new(),
+                phase,
+                may_lack_columns: false,
+                rows: 0,
+                last_change,
+            };
             self.tables.targets[link.target].pause();
             self.tables.links.push(Link {
                 state,
@@ -463,7 +504,9 @@ impl Session<'_> {
             _ if drift.needs_reread || drift.dropped.iter().any(is_kept) => {
                 changes.clone().or(Some("ALTER TABLE has rewritten it".into()))
             }
-            _ if state.tolerated.len() > TOLERATED_MAX && changes.is_some() => changes.clone(),
+            _ if (state.may_lack_columns || state.tolerated.len() > TOLERATED_MAX) && changes.is_some() => {
+                changes.clone()
+            }
             cause => cause,
         };
         let mut own = match old {
@@ -484,6 +527,7 @@ impl Session<'_> {
             }
         };
         (own.state.source, own.state.rule) = (link.source.clone(), link.shape.rule);
+        own.state.may_lack_columns &= state.phase != Phase::Following;
         own.state.tolerated.extend(drift.harmless);
         own.is_fresh |= is_created;
         if is_replaced {
@@ -508,7 +552,10 @@ impl Session<'_> {
                 own.state.must_sweep |= !own.state.keeps_rows;
             }
             Some(at) => self.keep_rows(at, name, "it was dropped"),
-            None if drops && !self.tables.are_shared => {
+            None if drops
+                && !self.tables.are_shared
+                && !self.former_targets.contains(&(target.clone(), true)) =>
+            {
                 let client = self.applier.client()?;
                 if client.describe(target)?.is_some() {
                     client
@@ -517,7 +564,9 @@ impl Session<'_> {
                 }
                 notices::say(&format!("table '{name}' was dropped, and so is '{target}'"));
             }
-            None => notices::say(&format!("table '{name}' was dropped or renamed; '{target}' stays")),
+            None => notices::say(&format!(
+                "table '{name}' was dropped or renamed; '{target}' keeps its rows until another table takes the name"
+            )),
         }
         Ok(())
     }

@@ -32,6 +32,7 @@ impl Session<'_> {
                 .for_each(|link| _ = link.after.get_or_insert(end));
         }
         let position = self.log.as_ref().map_or(Some(u64::MAX), |log| log.position());
+        tables.works().for_each(|(_, work)| work.note_position(position.unwrap_or(0)));
         // A stream cannot be swept, so the log must outlast a failure before it gets any row.
         let is_safe = !tables.is_stream
             || self.log.is_none()
@@ -82,6 +83,14 @@ impl Session<'_> {
         let (clears, progress) =
             (self.tables.clears(&self.tables.links[at]), self.log.as_ref().map(|_| self.progress.clone()));
         let link = &mut self.tables.links[at];
+        if link.state.phase == (Phase::Waiting { clears: true })
+            && self.tables.targets[link.target].state.keeps_rows
+        {
+            notices::say(&format!(
+                "the target '{}' still keeps all rows that its source has lost; `flott resync` removes them",
+                link.state.target
+            ));
+        }
         match clears {
             true if self.tables.is_stream => self.applier.client()?.clear(&link.conversion.layout)?,
             _ => self.tables.targets[link.target].state.must_sweep |= clears,

@@ -19,6 +19,8 @@ pub struct State {
     pub id: u128,
     pub links: Vec<LinkState>,
     pub targets: Vec<TargetState>,
+    /// The targets that have lost their last source, oldest first, each with whether it keeps rows.
+    pub former_targets: Vec<(TableName, bool)>,
 }
 
 /// What the pipeline wants to know of a checkpoint that is complete.
@@ -41,6 +43,8 @@ pub struct LinkState {
     /// The columns in which older rows of the log may differ from the table, to no harm.
     pub tolerated: Vec<String>,
     pub phase: Phase,
+    /// DDL has changed its rows, and the catalog has not been read since the snapshot that followed.
+    pub may_lack_columns: bool,
     /// Those that were written, also repeatedly.
     pub rows: u64,
     /// The time in milliseconds since 1970, and what happened.
@@ -120,6 +124,7 @@ mod tests {
             rule: 7,
             tolerated: vec!["note".into()],
             phase,
+            may_lack_columns: true,
             rows: 300,
             last_change: Some((1_700_000_000_000, "dropped 'note'".into())),
         };
@@ -136,6 +141,7 @@ mod tests {
         let state = State {
             head: Head { serial: 9, progress: [2, 0].into() },
             id: 1 << 100,
+            former_targets: vec![(TableName::new("copy", "old"), true)],
             links: phases.map(link).into(),
             targets: vec![TargetState {
                 name: TableName::new("copy", "orders"),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use flott_cdc::LOST_LOG;
 use flott_cdc::follow::{self, Inspector, Log};
 use flott_connector_base::feed::Feeder;
-use flott_connector_base::mirror::{Attempt, Mirror};
+use flott_connector_base::mirror::{Attempt, Mirror, TableName};
 use flott_connector_base::retry::{Backoff, Retry};
 use flott_connector_base::write::fence::await_lease;
 use flott_dataflow::columnar::ChangeBatch;
@@ -102,6 +102,9 @@ pub(super) struct Session<'a> {
     /// The capture's, up to which all is committed.
     pub progress: Arc<[u8]>,
     pub tables: Tables,
+    pub former_targets: Vec<(TableName, bool)>,
+    /// An error has left `tables` half changed, if it is set outside of `change`.
+    pub is_changing: bool,
     pub inspector: Box<dyn Inspector>,
     pub log: Option<Box<dyn Log>>,
     pub applier: Applier,
@@ -136,6 +139,8 @@ impl<'a> Session<'a> {
             id: if state.id == 0 { uuid::Uuid::new_v4().as_u128() } else { state.id },
             progress: state.head.progress.clone(),
             tables,
+            former_targets: state.former_targets.clone(),
+            is_changing: false,
             inspector: pipeline.upstream.inspect()?,
             log: None,
             applier: Applier::new(mirror.clone()),
@@ -334,7 +339,13 @@ impl<'a> Session<'a> {
     pub fn publish(&mut self) -> Result<()> {
         let links = self.tables.links.iter().map(|link| link.current(link.work.as_deref())).collect();
         let targets = self.tables.targets.iter().map(|target| target.state.clone()).collect();
-        self.hand_over(State { head: Head::default(), id: self.id, links, targets })
+        self.hand_over(State {
+            head: Head::default(),
+            id: self.id,
+            links,
+            targets,
+            former_targets: self.former_targets.clone(),
+        })
     }
 
     pub fn hand_over(&mut self, state: State) -> Result<()> {
@@ -369,7 +380,7 @@ impl<'a> Session<'a> {
 
     /// An error may only mean that the source has changed since the last look.
     fn recover(&mut self, error: Error) -> Result<()> {
-        if matches!(error.kind(), ErrorKind::Io | ErrorKind::Cancelled) {
+        if self.is_changing || matches!(error.kind(), ErrorKind::Io | ErrorKind::Cancelled) {
             return Err(error);
         }
         self.applier.roll_back();
