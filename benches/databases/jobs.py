@@ -18,6 +18,8 @@ CHECKPOINT_INTERVAL = "1 s"
 class Process:
     def __init__(self, process: "subprocess.Popen[bytes]", log: Path) -> None:
         self.process, self.log = process, log
+        # Whose CPU time and memory count.
+        self.pid = process.pid
 
     def failure(self, what: str) -> Failure:
         return Failure(f"{what}: {self.log.read_text(errors='replace')[-2000:]}")
@@ -51,7 +53,7 @@ class Process:
         def ticks(stat: str) -> int:
             return sum(map(int, stat.rpartition(")")[2].split()[11:13]))
 
-        folder = Path(f"/proc/{self.process.pid}")
+        folder = Path(f"/proc/{self.pid}")
         total = ticks((folder / "stat").read_text())
         for thread in (folder / "task").iterdir():
             with suppress(FileNotFoundError, ProcessLookupError):
@@ -60,7 +62,7 @@ class Process:
         return max(total, 1) / os.sysconf("SC_CLK_TCK")
 
     def peak_megabytes(self) -> float:
-        found = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())
+        found = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())
         if not found:
             raise self.failure("the job has ended")
         return int(found[1]) * 1024 / 1e6

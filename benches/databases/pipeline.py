@@ -5,10 +5,11 @@ counts from the job's start, beside a subscription. The spread backlog has trans
 """
 
 import os
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import AbstractContextManager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from common import COLUMNS, Failure, Figure
@@ -25,8 +26,21 @@ def write_file(source: Database, sink: Database, work: Path) -> None:
     )
 
 
-def running(work: Path) -> AbstractContextManager[Process]:
-    return start([os.environ["FLOTT_BIN"], "run", "--state", work / "state", work / "p.yaml"])
+@contextmanager
+def running(work: Path) -> Iterator[Process]:
+    """The job is a child of the command."""
+    with start([os.environ["FLOTT_BIN"], "run", "--state", work / "state", work / "p.yaml"]) as job:
+
+        def children() -> list[str]:
+            return subprocess.run(["pgrep", "-P", str(job.process.pid)], capture_output=True, text=True).stdout.split()
+
+        job.until("the job has started", children)
+        job.pid = int(children()[0])
+        try:
+            yield job
+        finally:
+            with suppress(ProcessLookupError):
+                os.kill(job.pid, signal.SIGKILL)
 
 
 def await_tables(job: Process, count: int) -> None:

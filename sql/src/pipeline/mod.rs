@@ -1,5 +1,6 @@
 //! Pipelines in the executable: `run` is how `flott run` starts one, and `verify` the command of that name.
 
+mod job;
 mod run;
 pub mod verify;
 
@@ -8,8 +9,8 @@ use std::path::Path;
 use flott_pipeline::File;
 use flott_schema::{Context, Result};
 
+pub(crate) use job::unpack;
 pub use run::main;
-pub(crate) use run::unpack;
 
 /// Reads a pipeline's file, and fills in its references to secrets.
 pub(crate) fn read(path: &Path) -> Result<File> {

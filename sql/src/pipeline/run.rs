@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
-use flott::internal::coordinator::sql_description::SQL_KEY;
-use flott::internal::{Checkpoints, Launch, PreparedJob, ProcessRole, checkpoints_of, resync_folder};
+use flott::internal::{Checkpoints, Launch, ProcessRole, checkpoints_of, resync_folder};
 use flott_dataflow::notices::printable;
-use flott_pipeline::{Board, File, Pipeline, Review, Settings, add_to, review};
+use flott_pipeline::{Board, Pipeline, Review, Settings, review};
 use flott_schema::config::{Configuration, options};
 use flott_schema::stable_hash::stable_hash;
 use flott_schema::{Error, ErrorKind, Result};
 
+use super::job::{file_key, job};
 use crate::session::on_large_stack;
 use crate::shell::failure;
 
@@ -26,11 +26,6 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// In so many intervals there is one report while tables are read, and one while all follow.
 const BUSY_REPORTS: u32 = 5;
 const IDLE_REPORTS: u32 = 60;
-
-/// Holds the file. It begins like the key of a SQL job, so it is masked, and no upgrade inherits it.
-fn file_key() -> String {
-    format!("{SQL_KEY}-pipeline")
-}
 
 /// `words` are the file and its flag.
 pub fn main(words: &[OsString]) -> ExitCode {
@@ -105,24 +100,6 @@ fn start(path: &Path) -> Result<ExitCode> {
     let _reports = is_embedded.then(|| report(settings.board.clone())).transpose()?;
     job(pipeline, settings, own)?.run(Launch { is_self_contained: true, ..Launch::default() })?;
     Ok(ExitCode::SUCCESS)
-}
-
-fn job(pipeline: Arc<Pipeline>, settings: Settings, configuration: Configuration) -> Result<PreparedJob> {
-    let (env, name) = (flott::env_with(configuration)?, pipeline.name.clone());
-    add_to(&env, pipeline, settings)?;
-    PreparedJob::new(&env, &name)
-}
-
-/// The job of this executor, if it is a pipeline.
-pub fn unpack(configuration: &Configuration) -> Option<Result<PreparedJob>> {
-    let open = |text| {
-        job(
-            Arc::new(Pipeline::new(&serde_json::from_str::<File>(text)?)?),
-            Settings::default(),
-            Configuration::new(),
-        )
-    };
-    configuration.text(&file_key()).map(open)
 }
 
 /// Prints the progress until the sender is dropped.

@@ -183,3 +183,21 @@ fn a_cascade_that_the_log_lacks_is_refused() {
         "{ended:?}"
     );
 }
+
+#[test]
+fn nan_and_infinity_pass_within_postgres_and_stop_the_job_elsewhere() {
+    let (Some((_, target)), Some(other)) = (pair(Product::Postgres), Product::Mysql.database()) else {
+        return;
+    };
+    let Some(mut pipeline) =
+        copy_types(Product::Postgres, &target, &[("numeric(10, 2)", "'NaN'"), ("timestamptz", "'infinity'")])
+    else {
+        return;
+    };
+    pipeline.await_equal("t");
+    let source = pipeline.source.clone();
+    drop(pipeline);
+    let mut pipeline = Pipeline::new(&source, &Target::Jdbc(other), "");
+    pipeline.start();
+    pipeline.wait_for("leave its column out with a projection");
+}

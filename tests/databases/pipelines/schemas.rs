@@ -115,3 +115,12 @@ fn a_partition_that_has_come_and_gone_stops_nothing() {
     pipeline.start();
     pipeline.await_equal("p");
 }
+
+#[test]
+fn evolve_creates_the_target_of_another_key_anew() {
+    let Some(mut pipeline) = started(&behavior("evolve")) else { return };
+    pipeline.source.run("ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, a); INSERT INTO t VALUES (1, 5, 6);
+        BEGIN; DROP TABLE u; CREATE TABLE u (id UUID PRIMARY KEY); INSERT INTO u VALUES (gen_random_uuid()); COMMIT");
+    pipeline.await_equal("t");
+    pipeline.await_equal("u");
+}

@@ -340,6 +340,12 @@ async fn a_failed_job_is_replaced_and_the_old_program_comes_back() {
     let played = Played::start().await;
     let (cluster, old) = (&played.cluster, JobId(0xb));
     played.golden("rows", &played.path("rows?limit=5")).await;
+    played.golden("tables", &played.path("tables?filter=a")).await;
+    let (resync, answer) =
+        (played.path("resync?table=a"), cluster.call("POST", &played.path("resync")).await);
+    assert_eq!(answer.status, 400);
+    let answer = cluster.call("POST", &resync).await;
+    check("resync", &format!("POST {resync}"), answer.status, played.plain(&answer));
     played.golden("upgrade_basis", &played.path("upgrade/basis")).await;
     let refused = played.call("POST", &played.path("rollback"), json!({ "jobId": old.to_string() })).await;
     assert!(refused.status == 409 && refused.error().contains("has replaced no other"), "{refused:?}");

@@ -241,19 +241,25 @@ impl Session<'_> {
             if running.get(&wanted.name).is_none_or(|target| target.wanted != *wanted) {
                 let own = plan.links.iter().zip(&drifts).filter(|(link, _)| link.target == at);
                 let marks = Vec::from_iter(own.clone().map(|(link, _)| pipeline.mark(&link.source.name)));
+                let state = known.get(&wanted.name).copied();
+                let may_drop = pipeline.policy.allows(Change::DropTable)
+                    && !pipeline.shares_targets
+                    && state.is_some_and(|state| !state.keeps_rows);
+                let is_rebuilt = may_drop
+                    && marks.len() == 1
+                    && own.clone().any(|(_, drift)| drift.as_ref().is_some_and(|drift| drift.needs_rebuild));
                 let renamed = Vec::from_iter(
                     own.flat_map(|(_, drift)| drift.iter().flat_map(|drift| drift.renamed.clone())),
                 );
                 let found = self.applier.client()?.describe(&wanted.name)?;
-                let comment = found.as_ref().map(|found| found.comment.clone());
-                let steps = self.steps(
-                    &pipeline.policy,
-                    wanted,
-                    known.get(&wanted.name).copied(),
-                    &renamed,
-                    &marks[0],
-                    found,
-                )?;
+                let mut comment = found.as_ref().map(|found| found.comment.clone());
+                let steps = if is_rebuilt && comment.take().is_some() {
+                    let mut steps = self.steps(&pipeline.policy, wanted, None, &[], &marks[0], None)?;
+                    steps.ddl.insert(0, Ddl::DropTable);
+                    Steps { reread: Some("its target is created anew".into()), ..steps }
+                } else {
+                    self.steps(&pipeline.policy, wanted, state, &renamed, &marks[0], found)?
+                };
                 outlooks.insert(at, Outlook { steps, comment, marks, renamed });
             }
         }

@@ -45,7 +45,7 @@ pub fn add_to(env: &StreamEnv, pipeline: Arc<Pipeline>, settings: Settings) -> R
     let (name, topics) = (format!("Pipeline: {}", pipeline.summary()), pipeline.sink.topics.clone());
     let messages = env.add_source(PipelineSource { pipeline, settings }, &name).parallelism(1).uid(UID);
     let Some(topics) = topics else {
-        let _ = messages.discard().parallelism(1).uid(&format!("{UID} end"));
+        let _ = messages.discard().name("Targets").parallelism(1).uid(&format!("{UID} end"));
         return Ok(());
     };
     let joined = messages

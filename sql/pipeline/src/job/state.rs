@@ -151,12 +151,7 @@ mod tests {
             }],
         };
         let frozen = include_bytes!("../../samples/state-1.bin");
-        assert_eq!(
-            State::decode(frozen).ok().as_ref().filter(|_| !frozen.is_empty()),
-            Some(&state),
-            "written as {:?}",
-            state.encode()
-        );
+        assert_eq!(State::decode(frozen).ok().as_ref(), Some(&state), "written as {:?}", state.encode());
         assert_eq!(Head::decode(frozen).unwrap(), state.head);
         assert!(State::decode(&[&[2], &frozen[1..]].concat()).is_err());
     }

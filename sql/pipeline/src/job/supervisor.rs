@@ -67,7 +67,7 @@ pub fn run(task: &Task, mut state: Arc<State>) -> Result<()> {
             }
             match ended {
                 Ok(()) => return task.feeder.send(Item::Ended),
-                Err(error) => backoff.wait(error, task.feeder.stop())?,
+                Err(error) => backoff.wait(error, task.feeder.stop()).map_err(with_own_remedy)?,
             }
         }
     };
@@ -83,6 +83,14 @@ pub fn run(task: &Task, mut state: Arc<State>) -> Result<()> {
             .map_err(|error| Error::io("cannot start a thread", error))?;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
+}
+
+/// The connectors advise options of SQL tables, which a pipeline lacks.
+fn with_own_remedy(error: Error) -> Error {
+    let Some(remedy) = error.remedy().filter(|remedy| remedy.contains("dead-letter")) else { return error };
+    Error::new(error.kind(), error.to_string().replace(&format!("; {remedy}"), "")).with_remedy(
+        "correct the value, leave its column out with a projection, or add the table to 'tables.exclude'",
+    )
 }
 
 struct Unpark(Thread);

@@ -15,6 +15,8 @@ pub struct Drift {
     pub harmless: Vec<String>,
     /// Whether rows may have changed without events.
     pub needs_reread: bool,
+    /// Whether no `ALTER` of a copy may lead to the new table.
+    pub needs_rebuild: bool,
 }
 
 /// Without ids, a column that has another name in the same place is taken to be renamed. The table is read again anyway.
@@ -35,7 +37,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
     let (mut drift, mut added, mut kept) = (Drift::default(), 0, Vec::new());
     let is_rewritten = old.storage != new.storage;
     if old.id != new.id {
-        drift.note("another table has taken its name".into(), true);
+        drift.note("put another table in its place".into(), true);
     }
     for (at, column) in new.columns.iter().enumerate() {
         let name = &column.field.name;
@@ -65,6 +67,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
                 has_new_values || !grows_exactly(&before.field.ty, &column.field.ty),
             );
             drift.harmless.push(name.clone());
+            drift.needs_rebuild |= old.id != new.id;
         } else {
             drift.needs_reread |= has_new_values;
         }
@@ -80,7 +83,8 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
         Vec::from_iter(table.key.iter().map(|at| table.columns[*at].field.name.clone()))
     };
     if key(old) != key(new) && drift.renamed.is_empty() {
-        drift.note("gave it another key".into(), true);
+        drift.note("given it another key".into(), true);
+        drift.needs_rebuild = true;
     }
     drift
 }

@@ -34,7 +34,7 @@ pub struct Wanted {
     pub key: Vec<String>,
     pub partition_keys: Vec<String>,
     pub options: BTreeMap<String, String>,
-    /// The dates and times that can pass as their server's text, which also spells `infinity`.
+    /// The dates, times and decimals that can pass as their server's text, which also spells `infinity` and `NaN`.
     pub verbatim: Vec<String>,
 }
 
@@ -105,7 +105,10 @@ impl Plan {
             return Ok(Some("it has no key; give it a primary key, or 'primary-keys' in a transform"));
         }
         if !source.obstacles.is_empty() {
-            return Err(Error::configuration(source.obstacles.join("; ")));
+            let each = Vec::from_iter(source.obstacles.iter().map(|one| one.trim_end_matches(';')));
+            return Err(
+                Error::configuration(each.join("; ")).with_remedy("or add the table to 'tables.exclude'")
+            );
         }
         let routed = pipeline
             .routes
@@ -202,8 +205,9 @@ fn wanted(
             .with_remedy("add it to 'primary-keys'"));
     }
     let is_verbatim = |field: &&Field| {
-        let is_time = matches!(field.ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
-        is_time && shape.is_plain && dialect == "postgresql" && !field.native.is_empty()
+        let has_more_values =
+            matches!(field.ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_) | Type::Decimal(..));
+        has_more_values && shape.is_plain && dialect == "postgresql" && !field.native.is_empty()
     };
     Ok(Wanted {
         name,
