@@ -9,7 +9,8 @@ from dataclasses import dataclass
 # A test in the wrong lane still passes, but starts a server of its own.
 SERVERS = {
     "registry": r"registry::|tables::(formats|kafka)::",
-    "kafka": r"kafka::(?!faults|logins|lost_markers)|availability::kafka_to_database::|released::.*kafka|sql_shell::.*kafka|databases::pipelines::.*kafka",
+    "kafka": r"kafka::(?!faults|logins|lost_markers)|availability::kafka_to_database::|released::.*kafka"
+    r"|(sql_shell|databases::pipelines)::.*kafka",
     "hadoop": r"yarn::|hdfs::|storage::hdfs::|remote_files::|databases::warehouse::",
     "clouds": r"storage::clouds::|object_store::in_",
     "hive": r"databases::(hive|iceberg_catalogs)::",

@@ -10,7 +10,7 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use arrow_array::new_null_array;
-use flott_cdc::follow::Upstream;
+use flott_cdc::follow::{Inspector, Upstream};
 use flott_connector_base::columns::{picked, size_bytes};
 use flott_connector_base::feed::caught;
 use flott_connector_base::mirror::{Layout, Mirror, MirrorClient, Origin};
@@ -140,7 +140,7 @@ impl Readers {
             Readers(Arc::new(Pool { upstream, mirror, threads, steps, changed: Condvar::new(), supervisor }));
         for writer in 1..=threads {
             let pool = readers.0.clone();
-            let work = move || Reader { pool, writer, client: None }.serve();
+            let work = move || Reader { pool, writer, client: None, inspector: None }.serve();
             std::thread::Builder::new()
                 .name("flott-snapshot".into())
                 .spawn(work)
@@ -172,6 +172,7 @@ struct Reader {
     pool: Arc<Pool>,
     writer: usize,
     client: Option<Box<dyn MirrorClient>>,
+    inspector: Option<Box<dyn Inspector>>,
 }
 
 impl Reader {
@@ -186,7 +187,7 @@ impl Reader {
                 return;
             };
             let Some((work, part)) = next else {
-                self.client = None;
+                (self.client, self.inspector) = (None, None);
                 continue;
             };
             let result = caught(|| match (work.stop.check()?, part) {
@@ -204,11 +205,18 @@ impl Reader {
         self.pool.upstream.query(&source.source.name, &source.columns)
     }
 
+    /// A login costs more than reading a small table, so the connection is kept.
+    fn ask<T>(&mut self, work: &Work, ask: impl Fn(&mut dyn Inspector) -> Result<T>) -> Result<T> {
+        Retry::default().run(&work.stop, || {
+            let mut inspector = self.inspector.take().map_or_else(|| self.pool.upstream.inspect(), Ok)?;
+            ask(&mut *inspector).inspect(|_| self.inspector = Some(inspector))
+        })
+    }
+
     fn begin(&mut self, work: &Arc<Work>) -> Result<()> {
         if let Some(progress) = &work.progress {
             // A commit is in the log before queries see it.
-            Retry::default()
-                .run(&work.stop, || self.pool.upstream.inspect()?.await_visible(progress, &work.stop))?;
+            self.ask(work, |source| source.await_visible(progress, &work.stop))?;
         }
         if matches!(work.kind, Kind::Sweep) {
             return self.sweep(work);
@@ -303,7 +311,7 @@ impl Reader {
             present.sort_unstable();
             if work.progress.is_some() {
                 // A `TRUNCATE` may have taken the keys, and its event then ends the sweep.
-                let end = Retry::default().run(&work.stop, || self.pool.upstream.inspect()?.end())?;
+                let end = self.ask(work, |source| source.end())?;
                 while work.position.load(Ordering::Acquire) < end {
                     work.stop.sleep(LOG_POLL)?;
                 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use flott_cdc::{Event, Startup};
 use flott_connector_base::mirror::{Ddl, Described, Layout, TableName};
-use flott_connector_base::retry::cancelled;
+use flott_connector_base::retry::{cancelled, transient};
 use flott_connector_base::write::fence::await_lease;
 use flott_dataflow::notices;
 use flott_schema::{Error, ErrorKind, Result};
@@ -159,6 +159,13 @@ impl Session<'_> {
         sources.sort_by_key(|(source, _)| !copied.contains(&source.name));
         let mut plan = Plan::new(pipeline, &*self.mirror, sources)?;
         if let Some(one) = plan.skipped.iter().find(|one| one.is_obstacle && copied.contains(&one.name)) {
+            // A table that is dropped between two queries of the catalog looks unreadable.
+            if self.inspector.digest()? != self.digest {
+                return Err(transient(format!(
+                    "table '{}' has changed while the catalog was read",
+                    one.name
+                )));
+            }
             return Err(Error::configuration(format!(
                 "table '{}' cannot be copied any more: {}",
                 one.name, one.why
