@@ -79,13 +79,21 @@ fn http_services() {
 }
 
 #[test]
-fn a_stream_job_is_exact_through_kills_rescales_and_an_upgrade() {
-    let (jobs, faults) = if std::env::var_os("LONG").is_some() { (4, "25") } else { (1, "2") };
+fn a_stream_job_is_exact_through_kills_and_rescales() {
+    if flott_testing::is_long() { is_exact(4, "25", "1") } else { is_exact(1, "2", "") }
+}
+
+#[test]
+fn a_stream_job_is_exact_through_an_upgrade() {
+    is_exact(1, "0", "1");
+}
+
+fn is_exact(jobs: u32, faults: &str, upgrades: &str) {
     let cluster = Cluster::prepare(1).with(&["worker.slots=2"]).started();
     for seed in 0..jobs {
         let Some(mut command) = pytest("tests/test_ledger.py::test_it_is_exact_on_a_cluster") else { return };
         command.env("TEST_CLUSTER", &cluster.address).env("FAULTS", faults).env("SEED", seed.to_string());
-        run(&mut command).succeeded();
+        run(command.env("UPGRADES", upgrades)).succeeded();
     }
 }
 

@@ -81,11 +81,12 @@ def test_it_is_exact_on_a_cluster(tmp_path):
             time.sleep(draw.random() / 2)
             job.rescale(2 - fault // 3 % 2) if fault % 3 == 1 else ledger.kill(draw)
         ledger.settle()
-        command("upgrade", *cluster, job.id, LEDGER, tmp_path, 2)
-        ledger.allow(400)
-        ledger.settle()
-        assert {line[3] for line in ledger.lines()} == {"1", "2"}
-        (job,) = connection.jobs()
+        if os.environ["UPGRADES"]:
+            command("upgrade", *cluster, job.id, LEDGER, tmp_path, 2)
+            ledger.allow(400)
+            ledger.settle()
+            assert {line[3] for line in ledger.lines()} == {"1", "2"}
+            (job,) = connection.jobs()
         job.cancel()
 
 

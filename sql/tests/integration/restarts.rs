@@ -221,13 +221,37 @@ impl Job {
 }
 
 #[test]
-fn a_restart_with_a_rescale_changes_no_result() {
-    check_all("restarted queries", &Vec::from_iter(QUERIES.iter().enumerate()), |(number, query)| {
-        let backends = if flott_testing::is_long() || number % 6 == 0 { 2 } else { 1 };
-        in_each_way(query, &[&ROCKSDB, &HASHMAP][..backends], &|way| {
-            Job::killed(query, way)?.finish(query, way)
-        })
-    });
+fn a_restart_with_a_rescale_changes_no_result_1_of_4() {
+    restart_a_quarter(0);
+}
+
+#[test]
+fn a_restart_with_a_rescale_changes_no_result_2_of_4() {
+    restart_a_quarter(1);
+}
+
+#[test]
+fn a_restart_with_a_rescale_changes_no_result_3_of_4() {
+    restart_a_quarter(2);
+}
+
+#[test]
+fn a_restart_with_a_rescale_changes_no_result_4_of_4() {
+    restart_a_quarter(3);
+}
+
+/// All the queries are too many for one test on a busy machine.
+fn restart_a_quarter(first: usize) {
+    check_all(
+        "restarted queries",
+        &Vec::from_iter(QUERIES.iter().enumerate().skip(first).step_by(4)),
+        |(number, query)| {
+            let backends = if flott_testing::is_long() || number % 6 == 0 { 2 } else { 1 };
+            in_each_way(query, &[&ROCKSDB, &HASHMAP][..backends], &|way| {
+                Job::killed(query, way)?.finish(query, way)
+            })
+        },
+    );
 }
 
 #[test]
