@@ -56,7 +56,13 @@ impl OnS3 {
         let answer = &document["paths"]["/jobs/health"]["get"]["responses"]["2XX"]["content"];
         let job = &answer["application/json"]["schema"]["properties"]["jobs"]["items"];
         let names = |fields: &Value| fields.as_object().unwrap().keys().cloned().collect::<BTreeSet<_>>();
-        assert_eq!(names(&self.health()[part]), names(&job["properties"][part]["properties"]));
+        // The health has a prefetch only at times.
+        let found = std::cell::Cell::new(Value::Null);
+        self.cluster.until("the health lacks that part", |_| {
+            let fields = self.health()[part].take();
+            fields.is_object().then(|| found.set(fields)).is_some()
+        });
+        assert_eq!(names(&found.take()), names(&job["properties"][part]["properties"]));
     }
 
     /// Replaces the job by the same program.
