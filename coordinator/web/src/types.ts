@@ -136,6 +136,7 @@ export interface RowSample {
   columns: string[];
   rows: { kind: string; values: (string | null)[] }[];
   emitted: number;
+  skipped: number;
 }
 
 /** A function, the number of samples that were in it, and the functions it called. */
