@@ -121,20 +121,21 @@ fn aggregates_are_right_although_changes_repeat_the_snapshot() {
 #[test]
 fn a_restore_goes_on_inside_a_transaction_and_joins_large_events() {
     let Some(db) = mongodb::database() else { return };
+    // Its key is the highest, or the snapshot might still be under way, and read the transaction's documents.
     db.python(&format!(
-        "db.create_collection('c', {IMAGES}).insert_one({{'_id': -1, 'v': 0, 'large': 'x' * 9_000_000}})"
+        "db.create_collection('c', {IMAGES}).insert_one({{'_id': 999, 'v': 0, 'large': 'x' * 9_000_000}})"
     ));
     let proxy = Proxy::to(db.server.address);
     let options = format!("{}, {FULL}, {AS_ROWS}, 'batch.size' = '1'", db.through(proxy.address()).cdc("c"));
     let mut script =
         Script::start(&format!("SET 'parallelism.default' = '1'; {}", print_all("_id INT, v INT", &options)));
-    script.wait_for("+I[-1, 0]");
+    script.wait_for("+I[999, 0]");
     proxy.delay_requests(Duration::from_millis(200));
     db.python(
         "
         with client.start_session() as session:
             session.with_transaction(lambda it: db.c.insert_many(({'_id': n, 'v': n} for n in range(400)), session=it))
-        db.c.update_one({'_id': -1}, {'$inc': {'v': 1}})
+        db.c.update_one({'_id': 999}, {'$inc': {'v': 1}})
         ",
     );
     script.wait_for("+I[1, 1]");
@@ -143,11 +144,12 @@ fn a_restore_goes_on_inside_a_transaction_and_joins_large_events() {
     let before = script.lines().iter().filter(|line| line.starts_with("+I[")).count() - 1;
     proxy.delay_requests(Duration::ZERO);
     script.restore();
-    script.wait_for("+I[-1, 1]");
+    script.wait_for("+I[999, 1]");
     let after = Vec::from_iter(script.lines().into_iter().filter(|line| line.starts_with("+I[")));
     let first = 402 - after.len();
     assert!((2..=before).contains(&first) && first < 400, "{before} rows, then {after:?}");
-    let rest = (first..400).map(|n| format!("+I[{n}, {n}]")).chain(["+I[-1, 0]".into(), "+I[-1, 1]".into()]);
+    let rest =
+        (first..400).map(|n| format!("+I[{n}, {n}]")).chain(["+I[999, 0]".into(), "+I[999, 1]".into()]);
     assert_eq!(after, Vec::from_iter(rest));
 }
 
