@@ -1,4 +1,4 @@
-"""Puts the `flott` executable and its notices into the wheel. Builds the executable, unless FLOTT_BIN names one."""
+"""Puts the `flott` executable, its notices and the manual into the wheel. Builds the executable, unless FLOTT_BIN names one."""
 
 import os
 import platform
@@ -24,6 +24,8 @@ class Executable(BuildHookInterface):  # type: ignore[misc]
         build_data.update(pure_python=False, tag=f"py3-none-{system}_{platform.machine()}")
         build_data["shared_scripts"][executable] = "flott"
         build_data["extra_metadata"][str(root / "LICENSE")] = "LICENSE"
+        # Warnings and errors name its pages.
+        build_data["force_include"][str(root / "docs/book")] = "flott/docs/book"
         notices = Path(self.folder.name) / "THIRD-PARTY-NOTICES.txt"
         notices.write_bytes(subprocess.check_output([sys.executable, root / "scripts/lib/release/notices.py"]))
         build_data["extra_metadata"][str(notices)] = notices.name

@@ -4,7 +4,7 @@
 """
 
 from .connection import Connection, connect
-from .default import default_connection, from_frame, register, sql, submit, table, udf
+from .default import default_connection, from_frame, register, sql, submit, table, udaf, udf, udtf
 from .errors import Cancelled, Error, SqlWarning
 from .expressions import Expr, Window, call, col, cumulate, expr, hop, lit, session, tumble
 from .jobs import Job
@@ -38,5 +38,7 @@ __all__ = [
     "submit",
     "table",
     "tumble",
+    "udaf",
     "udf",
+    "udtf",
 ]

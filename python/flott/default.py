@@ -50,3 +50,13 @@ def register(name: str, frame: object) -> None:
 def udf(returns: str, *, columns: Columns = "arrow", name: str | None = None, deterministic: bool = True) -> Callable[[Function], Function]:
     """See `Connection.udf`."""
     return default_connection().udf(returns, columns=columns, name=name, deterministic=deterministic)
+
+
+def udtf(returns: str, *, name: str | None = None) -> Callable[[Function], Function]:
+    """See `Connection.udtf`."""
+    return default_connection().udtf(returns, name=name)
+
+
+def udaf(returns: str, *, name: str | None = None) -> Callable[[Function], Function]:
+    """See `Connection.udaf`."""
+    return default_connection().udaf(returns, name=name)

@@ -4,9 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from datetime import timedelta
-from typing import NamedTuple
+from typing import Literal, NamedTuple, get_args
 
 from .text import identifier, literal
+
+Unit = Literal["year", "quarter", "month", "week", "day", "hour", "minute", "second"]
+
+
+def known(unit: Unit) -> str:
+    if unit not in get_args(Unit):
+        raise ValueError(f"the unit must be one of {', '.join(get_args(Unit))}, not {unit!r}")
+    return unit.upper()
 
 
 def infix(operator: str, is_reversed: bool = False) -> Callable[[Expr, object], Expr]:
@@ -72,6 +80,47 @@ class Expr:
 
     def then(self, if_true: object, otherwise: object) -> Expr:
         return Expr(f"CASE WHEN {self.sql} THEN {lit(if_true).sql} ELSE {lit(otherwise).sql} END")
+
+    def lower(self) -> Expr:
+        return call("LOWER", self)
+
+    def upper(self) -> Expr:
+        return call("UPPER", self)
+
+    def trim(self) -> Expr:
+        return call("TRIM", self)
+
+    def length(self) -> Expr:
+        return call("CHAR_LENGTH", self)
+
+    def substring(self, start: object, length: object = None) -> Expr:
+        """`start` counts from 1."""
+        return call("SUBSTRING", self, start, *([] if length is None else [length]))
+
+    def replace(self, old: object, new: object) -> Expr:
+        return call("REPLACE", self, old, new)
+
+    def contains(self, text: object) -> Expr:
+        """Unlike `like`, it takes `%` and `_` as they are."""
+        return call("INSTR", self, text) > 0
+
+    def starts_with(self, text: object) -> Expr:
+        return call("STARTSWITH", self, text)
+
+    def ends_with(self, text: object) -> Expr:
+        return call("ENDSWITH", self, text)
+
+    def extract(self, unit: Unit) -> Expr:
+        """A part of a date or time, as a number."""
+        return Expr(f"EXTRACT({known(unit)} FROM {self.sql})")
+
+    def floor(self, unit: Unit) -> Expr:
+        """The start of its hour, day or other unit."""
+        return Expr(f"FLOOR({self.sql} TO {known(unit)})")
+
+    def format(self, pattern: str) -> Expr:
+        """A timestamp as text, by a pattern such as "yyyy-MM-dd"."""
+        return call("DATE_FORMAT", self, pattern)
 
     def desc(self) -> Expr:
         return Expr(f"{self.sql} DESC")

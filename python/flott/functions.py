@@ -50,15 +50,23 @@ class Registered:
         return functools.partial, (self.function,)
 
 
-def module_of(function: Callable[..., Any], returns: str, columns: Columns, deterministic: bool) -> str:
+def scalar(returns: str, columns: Columns, deterministic: bool) -> str:
+    """Like the next two, it gives the code that declares `call`."""
     if columns not in ADAPTERS:
         raise ValueError(f"columns must be one of {list(ADAPTERS)}, not {columns!r}")
+    options = f"result_type={returns!r}, func_type={'arrow' if columns else 'general'!r}, deterministic={bool(deterministic)}"
+    return f"{ADAPTERS[columns]}\nfunction = udf(call, {options})"
+
+
+def tabular(returns: str) -> str:
+    return f"function = udtf(call, result_types={returns!r})"
+
+
+def aggregating(returns: str) -> str:
+    return f"function = udaf(call, result_type={returns!r}, func_type='pandas')"
+
+
+def module_of(function: Function, declaration: str) -> str:
     # By value, since a function of a notebook has no file.
     pickled = library("cloudpickle").dumps(function)
-    return f"""
-import pickle
-from pyflink.table.udf import udf
-call = pickle.loads({pickled!r})
-{ADAPTERS[columns]}
-function = udf(call, result_type={returns!r}, func_type="{"arrow" if columns else "general"}", deterministic={bool(deterministic)})
-"""
+    return f"import pickle\nfrom pyflink.table.udf import udaf, udf, udtf\n\ncall = pickle.loads({pickled!r})\n{declaration}\n"

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import html
+import os
 import time
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Sequence
 from importlib.util import find_spec
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
@@ -31,6 +32,7 @@ KIND_COLUMN = "$kind"
 PREVIEW_ROWS = 20
 PREVIEW_SECONDS = 2
 CELL_WIDTH_MAX = 60
+ROW_GROUP_BYTES = 64 << 20
 
 
 class Change(NamedTuple):
@@ -67,6 +69,12 @@ def fold(changes: Iterable[tuple[bool, object, T]]) -> list[T]:
 def remaining(rows: Iterable[Row]) -> list[int]:
     """The positions of the rows that are never retracted. The last field is the number of the kind."""
     return fold((row[-1] % 2 == 1, row[:-1], place) for place, row in enumerate(rows))
+
+
+def final_rows(changes: pyarrow.Table) -> pyarrow.Table:
+    arrow = library("pyarrow")
+    rows = (row for batch in changes.to_batches() for row in zip(*(column.to_pylist() for column in batch.columns), strict=True))
+    return changes.drop_columns(KIND_COLUMN).take(arrow.array(remaining(rows), arrow.int64()))
 
 
 def cell(value: str | None) -> str:
@@ -137,6 +145,29 @@ class Result:
     def __iter__(self) -> Iterator[Change]:
         return self.changes()
 
+    async def __aiter__(self) -> AsyncGenerator[Change, None]:
+        """The changes, without blocking the event loop. Cancelling the task cancels the job."""
+        import asyncio
+        from concurrent.futures import ThreadPoolExecutor
+
+        def batches() -> Generator[list[Change], None, None]:
+            if self._rows is not None:
+                yield list(self.changes())
+                return
+            with self._connection._gateway.execute(self.query) as operation:
+                for page in operation.pages("JSON"):
+                    yield list(changes_in([page] if "results" in page.head else []))
+
+        # One thread, so that the query is closed after the read that is under way.
+        source, thread = batches(), ThreadPoolExecutor(1)
+        try:
+            while (changes := await asyncio.wrap_future(thread.submit(next, source, None))) is not None:
+                for change in changes:
+                    yield change
+        finally:
+            thread.submit(source.close)
+            thread.shutdown(wait=False)
+
     def rows(self) -> list[Row]:
         """The final rows."""
         if self._rows is not None:
@@ -159,10 +190,7 @@ class Result:
         """The final rows."""
         arrow, pages = library("pyarrow"), list(self._pages("ARROW", must_end=True))
         table = arrow.concat_tables(arrow.ipc.open_stream(page.arrow).read_all() for page in pages)
-        if not pages[0].head["flott"]["isUpdating"]:
-            return table
-        rows = (row for batch in table.to_batches() for row in zip(*(column.to_pylist() for column in batch.columns), strict=True))
-        return table.drop_columns(KIND_COLUMN).take(arrow.array(remaining(rows), arrow.int64()))
+        return final_rows(table) if pages[0].head["flott"]["isUpdating"] else table
 
     def pandas(self) -> pandas.DataFrame:
         """The final rows. Integers with nulls get pandas' nullable types, since a float would round them."""
@@ -185,6 +213,28 @@ class Result:
             return frame
         # As numbers, since a datetime has no nanoseconds.
         return frame.drop(KIND_COLUMN)[remaining(frame.select(frames.all().to_physical()).iter_rows()), :]
+
+    def write_parquet(self, path: str | os.PathLike[str]) -> None:
+        """Writes the final rows to one file, which appears when it is whole. Only rows that are updated are held in memory."""
+        arrow, parquet, draft = library("pyarrow"), library("pyarrow.parquet"), f"{os.fspath(path)}.{os.getpid()}.draft"
+        try:
+            with contextlib.closing(self._pages("ARROW", must_end=True)) as pages:
+                first = next(pages)
+                tables = (arrow.ipc.open_stream(page.arrow).read_all() for page in chain([first], pages))
+                if first.head["flott"]["isUpdating"]:
+                    tables = (table for table in [final_rows(arrow.concat_tables(tables))])
+                table = next(tables)
+                with parquet.ParquetWriter(draft, table.schema) as writer:
+                    for more in tables:
+                        table = arrow.concat_tables([table, more])
+                        if table.nbytes >= ROW_GROUP_BYTES:
+                            writer.write_table(table)
+                            table = table.schema.empty_table()
+                    writer.write_table(table)
+            os.replace(draft, path)
+        finally:
+            with contextlib.suppress(FileNotFoundError):
+                os.remove(draft)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         return self.arrow().__arrow_c_stream__(requested_schema)

@@ -1,3 +1,4 @@
+import asyncio
 import os
 import signal
 import subprocess
@@ -216,3 +217,47 @@ def test_a_timeout_of_the_user_ends_a_slow_function_and_keeps_the_session(con, t
     assert con.sql("SELECT 1").rows() == [(1,)]
     time.sleep(0.3)
     assert calls.stat().st_mtime_ns == before
+
+
+def test_decorators_define_table_functions_and_aggregates(con):
+    @con.udtf("ROW<word STRING, at INT>")
+    def words(text):
+        yield from ((word, at) for at, word in enumerate(text.split()))
+
+    @con.udaf("DOUBLE")
+    def middle(values):
+        return values.median()
+
+    assert con.sql("SELECT word, `at` FROM (VALUES ('a b')) t (s), LATERAL TABLE(words(s))").rows() == [("a", 0), ("b", 1)]
+    assert con.sql("SELECT middle(n) FROM (VALUES (1), (2), (9)) t (n)").rows() == [(2.0,)]
+
+
+def test_write_parquet_leaves_the_final_rows_or_no_file(con, tmp_path):
+    path = tmp_path / "out" / "rows.parquet"
+    path.parent.mkdir()
+    con.sql("CREATE TABLE few (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence', 'fields.n.start' = '0', "
+            "'fields.n.end' = '99')")  # fmt: skip
+    with pytest.raises(flott.Error):
+        con.sql("SELECT 1 / (n - 99) FROM few").write_parquet(path)
+    assert not list(path.parent.iterdir())
+    for query in ("SELECT n FROM few", "SELECT COUNT(*) AS n FROM few GROUP BY n < 10", "SELECT n FROM few WHERE n < 0"):
+        con.sql(query).write_parquet(path)
+        assert sorted(con.sql(f"SELECT n FROM '{path}'").rows()) == sorted(con.sql(query).rows())
+
+
+def test_async_for_leaves_the_loop_free_and_cancels_its_job(con):
+    con.sql("CREATE TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '20')")
+
+    async def read(query):
+        return [row async for _, row in con.sql(query)]
+
+    async def both():
+        idle = asyncio.ensure_future(read("SELECT n FROM ticks WHERE n IS NULL"))
+        assert len(await read("SELECT n FROM ticks LIMIT 3")) == 3
+        while not con.jobs():
+            await asyncio.sleep(0.05)
+        idle.cancel()
+        while con.jobs():
+            await asyncio.sleep(0.05)
+
+    asyncio.run(asyncio.wait_for(both(), 60))

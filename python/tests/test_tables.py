@@ -52,3 +52,13 @@ def test_a_function_takes_expressions_and_keeps_large_integers(con):
     assert numbers.select(half(col("n")), odd(col("n"))).rows() == [(1.5, 1), (2.0**59, 1), (None, None)]
     with pytest.raises(TypeError, match="durations"):
         con.from_frame({"length": [timedelta(seconds=1)]})
+
+
+def test_methods_of_strings_and_times(con):
+    row, s, at = con.sql("SELECT ' a%B ' AS s, TIMESTAMP '2026-03-04 05:06:07' AS t"), col("s").trim(), col("t")
+    texts = [s.lower(), s.upper(), s.length(), s.substring(2), s.substring(1, 1), s.replace("%", "'")]
+    tests = [s.contains("%"), s.contains("_"), s.starts_with("a"), s.ends_with("b")]
+    assert row.select(*texts, *tests).rows() == [("a%b", "A%B", 3, "%B", "a", "a'B", True, False, True, False)]
+    assert row.select(at.extract("month"), at.floor("hour").format("dd HH:mm")).rows() == [(3, "04 05:00")]
+    with pytest.raises(ValueError, match="one of year"):
+        at.extract("day FROM x) --")

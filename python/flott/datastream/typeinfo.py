@@ -52,6 +52,10 @@ class TypeInformation:
         """The names and SQL types of its table."""
         return [(name, part.sql()) for name, part in zip(self.names, self.parts, strict=True)] if self.names else [("f0", self.sql())]
 
+    def plain_width(self) -> int:
+        """The length of the tuples that `converter` leaves as they are; -1 if it leaves none."""
+        return len(self.names) if self.kind == "TUPLE" and not any(part.converter() for part in self.parts) else -1
+
     def converter(self, for_table: bool = False) -> Convert | None:
         """Makes a value what it would be after PyFlink has serialised it. None if it stays as it is."""
         inner = [(at, convert) for at, part in enumerate(self.parts) if (convert := part.converter(for_table))]

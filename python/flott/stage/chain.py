@@ -110,9 +110,10 @@ class Collected:
         output, task, keys, times, values = self.output, ports.task, self.keys, self.times, self.values
         convert, fields, dumps = output.type.converter(), output.fields, pickle.dumps
         select = output.key and ports.method(output.key, "get_key")
+        width = output.type.plain_width()
 
         def collect(value: Any) -> None:
-            if convert and value is not None:
+            if convert and (type(value) is not tuple or len(value) != width) and value is not None:
                 value = convert(value)
             row: Any
             if fields:
@@ -127,7 +128,10 @@ class Collected:
             # Only now, since reading a long list hands over the rows so far.
             if select:
                 key = select(value)
-                keys.append(b"i%d" % key if type(key) is int else key_bytes(key))
+                if type(key) is str and key.isascii():
+                    keys.append(b"s" + key.encode())
+                else:
+                    keys.append(b"i%d" % key if type(key) is int else key_bytes(key))
             values.append(row)
             times.append(task.time)
             if len(times) >= PENDING_ROWS_MAX:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from inspect import isgeneratorfunction
 from typing import Any
 
 from ..datastream.common import OutputTag
@@ -114,7 +115,18 @@ class Process(Operator):
             is_broadcast = name == "process_broadcast_element"
             function, emit_all = ports.method(self.function, name), ports.emit_all
             context = Context(ports.task, ports.is_keyed and not is_broadcast, is_broadcast)
-            return lambda value: emit_all(function(value, context))
+            has_warned = False
+
+            def process(value: Any) -> None:
+                nonlocal has_warned
+                results = function(value, context)
+                if type(results) is str and not has_warned:
+                    has_warned = True
+                    print(f"warning: {name} returns a string, so each letter is a row, as in PyFlink; write yield instead of return")
+                emit_all(results)
+
+            # A generator returns no string.
+            return (lambda value: emit_all(function(value, context))) if isgeneratorfunction(function) else process
 
         of_timers = Context(ports.task, True)
         ports.on_timer = lambda time, _: ports.emit_all(self.function.on_timer(time, of_timers))
