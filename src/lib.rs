@@ -150,7 +150,7 @@ pub mod internal {
     pub use crate::role::ProcessRole;
     pub use crate::secrets::hide as hide_secrets;
     pub use crate::state_folder::{
-        DEFAULT_INTERVAL, StateFolder, enforce as enforce_state_folder, refusal_on_cluster, resync_folder,
+        DEFAULT_INTERVAL, StateFolder, enforce as enforce_state_folder, refusal_on_cluster,
     };
     pub use crate::submit::{Checkpoints, ResultReader, checkpoints_of, takes_checkpoints};
 

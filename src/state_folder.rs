@@ -19,10 +19,8 @@ const JOB_LOCK: &str = "job.lock";
 const ORPHAN_WAIT: Duration = Duration::from_secs(12);
 /// Has a random text, by which the sinks of a job shut out those of the jobs before it.
 const LINEAGE_FILE: &str = "lineage";
-/// Holds the folder in the configuration of the job.
+/// Holds the folder in the configuration of the job. Change capture looks there for requests.
 const KEY: &str = "pipeline.global-job-parameters.state-folder";
-/// Has a file for each table that a pipeline is to read again, until a checkpoint knows of it.
-const RESYNC_FOLDER: &str = "resync";
 /// For a job that sets none.
 pub const DEFAULT_INTERVAL: &str = "10 s";
 
@@ -170,13 +168,8 @@ pub fn refusal_on_cluster() -> Error {
         .with_remedy("a cluster restarts its jobs by itself; to move one, use `flott stop` and -s")
 }
 
-/// Where the pipeline with this configuration finds requests to read a table again.
-pub fn resync_folder(configuration: &Configuration) -> Option<PathBuf> {
-    configuration.text(KEY).map(|folder| Path::new(folder).join(RESYNC_FOLDER))
-}
-
-/// The same for the `DIR` of `--state`, if it is one.
+/// Where the job in the `DIR` of `--state` finds requests to read a table again, if that is such a folder.
 #[cfg(feature = "commands")]
 pub fn resync_folder_in(state: &Path) -> Option<PathBuf> {
-    Some(state.join(OWN_FOLDER)).filter(|own| own.is_dir()).map(|own| own.join(RESYNC_FOLDER))
+    Some(state.join(OWN_FOLDER)).filter(|own| own.is_dir()).map(|own| own.join("resync"))
 }

@@ -1,4 +1,4 @@
-//! `flott tables` and `flott resync`: the tables of a pipeline.
+//! `flott tables` and `flott resync`: the tables of a pipeline, or those that a SQL job captures.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -34,7 +34,9 @@ pub struct Status {
     filter: Option<String>,
 }
 
-/// Has a pipeline read one table again, and remove the rows that its source has lost. The other tables go on.
+/// Has a job read one table again, and remove the rows that its source has lost.
+///
+/// The job is a pipeline, or a SQL job whose capture has 'scan.keep-rows'.
 #[derive(Args)]
 #[command(
     after_help = "Examples:\n  flott resync -m host:8081 3f9a shop.orders\n  flott resync state shop.orders"
@@ -98,15 +100,20 @@ impl Resync {
         std::fs::write(&file, &self.table).map_err(failed)?;
         let name = folder.join(crate::embedded::new_job_id().to_string());
         file.persist(name).map_err(|error| failed(error.error))?;
-        println!("the pipeline of {} will read '{}' again; its output says when", self.job, self.table);
+        println!("the job of {} will read '{}' again; its output says when", self.job, self.table);
         Ok(())
     }
 
     fn send_request(&self) -> Result<()> {
         let client = self.connection.client()?;
         let job = client.find_live_job(&self.job)?.jid;
-        let path = format!("/jobs/{job}/resync?table={}", encoded(&Some(self.table.clone())));
+        let table = Some(self.table.clone());
+        let path = format!("/jobs/{job}/resync?table={0}&filter={0}", encoded(&table));
         let mut answer: RowSample = client.post_json(&path, "{}").map_err(ClientError::into_error)?;
+        if answer.rows.is_empty() {
+            return Err(Error::user(format!("job {job} captures no table '{}'", self.table))
+                .with_remedy("`flott tables` lists them"));
+        }
         let what = format!("the resync of '{}'", self.table);
         let wait = Wait::begin(&*what, self.timeout);
         while answer
@@ -116,7 +123,7 @@ impl Resync {
             .any(|value| value == RESYNC_REQUESTED)
         {
             wait.step("")?;
-            answer = status(&client, &job, &None)?;
+            answer = status(&client, &job, &table)?;
         }
         // A failure before it would forget the request.
         let checkpoint = client.start_checkpoint(&job, false).map_err(ClientError::into_error)?;

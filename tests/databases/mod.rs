@@ -20,6 +20,7 @@ mod pipelines;
 mod postgres_cdc;
 mod queries;
 mod redis;
+mod resync;
 mod search;
 mod typed;
 mod warehouse;

@@ -68,6 +68,10 @@ impl Metadata {
         ("row_kind", Metadata::Kind),
     ];
 
+    pub fn key(self) -> &'static str {
+        Self::KEYS.iter().find(|(_, own)| *own == self).map_or("", |(key, _)| key)
+    }
+
     pub fn of(column: &Column) -> Result<(Metadata, Type)> {
         let kind = Self::KEYS.iter().find(|(key, _)| *key == column.name).map(|(_, kind)| *kind);
         let wanted = match (kind, &column.ty) {

@@ -42,6 +42,18 @@ pub trait Database: Sized + 'static {
 
     /// Runs on a thread of its own, until a bounded read has ended or the task has. Any error fails the task.
     fn capture(capture: Capture<Self>) -> Result<()>;
+
+    /// Whether the error only means that the log lacks changes of the right server.
+    #[doc(hidden)]
+    fn needs_new_snapshot(_error: &Error) -> bool {
+        false
+    }
+
+    /// Removes what keeps a new capture from starting, after one with this progress has lost its log.
+    #[doc(hidden)]
+    fn release(_settings: &Self::Settings, _progress: &Self::Progress) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// One attempt of a source.

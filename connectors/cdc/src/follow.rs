@@ -94,10 +94,17 @@ pub trait Inspector {
     /// The size of the log that the server must keep for this progress.
     fn retained_bytes(&mut self, progress: &[u8]) -> Result<Option<u64>>;
 
-    /// Removes what keeps a new capture from starting, after this one has lost its log.
-    fn forget(&mut self, _progress: &[u8]) -> Result<()> {
-        Ok(())
-    }
+    /// As [`Upstream::query`]. Its reads share a second connection, so they must not overlap.
+    fn query(&self, name: &TableName, columns: &[Column]) -> Result<QuerySource>;
+
+    /// The rows that have one of the `keys` in the columns `key`.
+    fn fetch(
+        &self,
+        name: &TableName,
+        columns: &[Column],
+        key: &[Column],
+        keys: &ChangeBatch,
+    ) -> Result<ChangeBatch>;
 }
 
 /// The options that only a pipeline has.
@@ -156,6 +163,9 @@ pub trait Upstream: Send + Sync {
     fn query(&self, name: &TableName, columns: &[Column]) -> Result<QuerySource>;
     /// Starts a capture of at least one scan. `progress` is empty at the start.
     fn follow(&self, scans: &[Scan], progress: &[u8], reader: &Reader) -> Result<Box<dyn Log>>;
+
+    /// See [`Database::release`].
+    fn release(&self, progress: &[u8]) -> Result<()>;
 }
 
 /// A running capture. Dropping it stops that.
@@ -186,6 +196,8 @@ pub fn upstream<D: Followed>(
 ) -> Result<Arc<dyn Upstream>> {
     let mut info = TableInfo { options: options.clone(), ..TableInfo::default() };
     info.options.extend([D::NAMESPACE, "table-name"].map(|key| (key.into(), ".*".into())));
+    // The target has the rows.
+    info.options.remove("scan.keep-rows");
     let options = Options::declared(&info.options, vec![D::OPTIONS, OPTIONS])?;
     let (pattern, settings) = (Table::new::<D>(&info, &options)?, D::settings(&options)?);
     if !pattern.takes_ghosts() || pattern.skips_truncations() {
@@ -230,6 +242,10 @@ impl<D: Followed> Upstream for Opened<D> {
 
     fn query(&self, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
         D::query(&self.settings, name, columns)
+    }
+
+    fn release(&self, progress: &[u8]) -> Result<()> {
+        decode_progress(progress).map_or(Ok(()), |progress| D::release(&self.settings, &progress))
     }
 
     fn follow(&self, scans: &[Scan], progress: &[u8], reader: &Reader) -> Result<Box<dyn Log>> {

@@ -23,6 +23,8 @@ pub enum Event {
     Rewritten(String),
     /// Any row may have come, gone or changed without an event.
     Doubt(String),
+    /// The next rows may have another key, which only the catalog tells.
+    Altered,
     /// DDL has run, on any table.
     Ddl,
 }

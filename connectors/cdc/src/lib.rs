@@ -3,7 +3,8 @@
 //! A database implements [`Database`]: it reads its options, and captures on a thread. [`connector`] makes a table
 //! connector of it. `table` has the options and patterns, `scan` the part in a job's graph, and `source` its one task.
 //! A capture decodes into [`Batches`], and hands them to its [`Output`] with the progress that they make. `digest`
-//! sums up the rows that were sent. A pipeline reads the log through `follow`, and hears of DDL from a `follower`.
+//! sums up the rows that were sent, and `kept` holds them for a resync.
+//! A pipeline reads the log through `follow`, and hears of DDL from a `follower`.
 //!
 //! Callers: the crates of databases. No protocol belongs here.
 
@@ -13,9 +14,12 @@ mod digest;
 #[doc(hidden)]
 pub mod follow;
 mod follower;
+mod kept;
 mod output;
 mod pattern;
 mod progress;
+mod reader;
+mod requests;
 mod scan;
 mod source;
 mod table;
@@ -27,6 +31,8 @@ pub use follower::{Event, Follower, LOST_LOG};
 pub use output::Output;
 pub use pattern::Pattern;
 pub use progress::{Progress, decode_progress, encode_progress};
+#[doc(hidden)]
+pub use requests::{request_files, request_folder};
 pub use scan::connector;
 #[doc(hidden)]
 pub use source::OneSplit;

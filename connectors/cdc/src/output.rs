@@ -18,6 +18,10 @@ const KEEP_ALIVE: Duration = Duration::from_millis(500);
 /// Rows of the table at this position in [`Capture::tables`](crate::Capture::tables).
 pub(crate) type Tagged = (u32, ChangeBatch);
 
+/// In place of a position, with an empty batch: no snapshot is under way.
+pub(crate) const SNAPSHOTS_END: u32 = u32::MAX;
+/// Added to a position, with an empty batch: a new snapshot of that table follows.
+pub(crate) const SNAPSHOT_BEGINS: u32 = 1 << 31;
 pub(crate) type Step<P> = Box<dyn Fn(&mut P) + Send>;
 
 pub(crate) enum Item<P> {
@@ -72,6 +76,12 @@ impl<P: Progress> Output<P> {
     /// The progress after all that was sent. A new connection goes on from here.
     pub fn progress(&self) -> P {
         lock(&self.sent).clone()
+    }
+
+    /// Looks at the [`progress`](Self::progress) without a copy. Nothing is sent meanwhile.
+    #[doc(hidden)]
+    pub fn with_progress<T>(&self, look: impl FnOnce(&P) -> T) -> T {
+        look(&lock(&self.sent))
     }
 
     /// Looks at the progress in the last checkpoint that has completed during this attempt.

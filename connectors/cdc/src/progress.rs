@@ -16,6 +16,10 @@ pub trait Progress: Clone + Default + Send + Serialize + DeserializeOwned + 'sta
         Cut::Whole
     }
 
+    /// Makes the scan with this id a new one, which reads its rows.
+    #[doc(hidden)]
+    fn forget(&mut self, _scan: &str) {}
+
     /// Reads what an earlier version has written with postcard.
     fn upgrade(_version: u8, _bytes: &[u8]) -> Option<Self> {
         None

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::task::Context;
 
 use flott_connector_base::options::{OptionSpec, Options};
 use flott_connector_base::scan::BAD_ROW_OPTIONS;
@@ -13,12 +14,15 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::element::Barrier;
 use flott_dataflow::operator::{Collector, Operator};
 use flott_dataflow::snapshot::ListMode;
+use flott_dataflow::stage::Flow;
 use flott_schema::{Error, Result};
 use flott_types::connector::{
     Changelog, IMPLIED_CHECKPOINTS, Scan, ScanRequest, SharedScan, TableConnector, TableInfo,
 };
 
-use crate::output::Tagged;
+use crate::kept::Kept;
+use crate::output::{SNAPSHOT_BEGINS, SNAPSHOTS_END, Tagged};
+use crate::requests::request_folder;
 use crate::source::CaptureSource;
 use crate::{Database, OPTIONS, Startup, Table};
 
@@ -129,27 +133,28 @@ fn build<D: Database>(
     let (tables, settings): (Vec<Table>, _) = members.iter().map(requested).unzip();
     let name = tables.iter().map(|table| &*table.name).collect::<Vec<_>>().join(", ");
     let implied_for = env.options().configuration.text(IMPLIED_CHECKPOINTS).map(String::from);
-    let source = env.add_source(CaptureSource::<D>::new(tables, settings, implied_for), &name).parallelism(1);
+    let requests = request_folder(&env.options().configuration);
+    let source =
+        CaptureSource::<D> { tables: tables.clone(), settings, implied_for, requests, database: PhantomData };
+    let source = env.add_source(source, &name).parallelism(1);
     let uid = uid(source.upstreams()[0].node);
     let source = source.uid(&uid);
-    let stream = |((member, request), table): ((Arc<Member<D>>, _), u32)| {
-        table_stream(&source, &uid, table, &member.0.name, request)
-    };
-    members.into_iter().zip(0..).map(stream).collect()
+    let stream = |(((_, request), table), at)| table_stream(&source, &uid, at, table, request);
+    members.into_iter().zip(tables).zip(0..).map(stream).collect()
 }
 
 fn table_stream(
     source: &DataStream<Tagged>,
     source_uid: &str,
-    table: u32,
-    name: &str,
+    at: u32,
+    table: Table,
     request: ScanRequest,
 ) -> ChangeStream {
     let ScanRequest { uid, watermarks, .. } = request;
-    let source_uid = source_uid.to_string();
-    let pick =
-        move |ctx: &OperatorContext| Ok(Pick { table, source_uid: source_uid.clone(), ctx: ctx.clone() });
-    let picked = source.transform(name, pick).parallelism(1).uid(&format!("{uid} rows"));
+    let (source_uid, name) = (source_uid.to_string(), table.name.clone());
+    let to_keep = table.keeps_rows.then_some(table);
+    let pick = move |ctx: &OperatorContext| Ok(Pick::new(at, &source_uid, to_keep.clone(), ctx));
+    let picked = source.transform(&name, pick).parallelism(1).uid(&format!("{uid} rows"));
     let timed =
         picked.assign_timestamps_and_watermarks(watermarks).parallelism(1).uid(&format!("{uid} watermarks"));
     let joined = |mut batches: Batch<ChangeBatch>| match batches.records.len() {
@@ -165,6 +170,24 @@ struct Pick {
     /// Snapshots hold it. Another source lacks the table's progress, and would send its rows again.
     source_uid: String,
     ctx: OperatorContext,
+    /// The table, if it keeps its rows.
+    to_keep: Option<Table>,
+    kept: Option<Kept>,
+}
+
+impl Pick {
+    fn new(table: u32, source_uid: &str, to_keep: Option<Table>, ctx: &OperatorContext) -> Self {
+        Pick { table, source_uid: source_uid.into(), ctx: ctx.clone(), to_keep, kept: None }
+    }
+
+    /// Whether stale rows are to be retracted, and the output takes them.
+    fn can_sweep(&self) -> bool {
+        self.kept.as_ref().is_some_and(Kept::is_sweeping) && !self.ctx.task.congestion.is_input_blocked()
+    }
+}
+
+fn emit(batches: Vec<ChangeBatch>, out: &mut Collector<ChangeBatch>) -> Result<()> {
+    batches.into_iter().try_for_each(|batch| out.push_batch(Batch::of(vec![batch])))
 }
 
 /// The name and the item type of the list with [`Pick::source_uid`].
@@ -175,8 +198,13 @@ impl Operator for Pick {
     type Out = ChangeBatch;
 
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
-        let Some(state) = &ctx.state else { return Ok(()) };
-        match state.list_as(SOURCE.0, SOURCE.1)?.first() {
+        let sources = ctx.state.as_ref().map_or(Ok(Vec::new()), |state| state.list_as(SOURCE.0, SOURCE.1))?;
+        self.kept = self
+            .to_keep
+            .as_ref()
+            .map(|table| Kept::open(table, ctx.state.clone(), sources.is_empty()))
+            .transpose()?;
+        match sources.first() {
             Some(before) if before[..] != *self.source_uid.as_bytes() => Err(Error::configuration(format!(
                 "the table '{}' was read by the source '{}', and '{}' would read its rows again",
                 ctx.name,
@@ -189,13 +217,35 @@ impl Operator for Pick {
     }
 
     fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
+        self.kept.iter_mut().try_for_each(Kept::snapshot)?;
         let Some(state) = &self.ctx.state else { return Ok(()) };
         state.set_list(SOURCE.0, ListMode::Split, SOURCE.1, vec![self.source_uid.clone().into_bytes()])
     }
 
     fn process(&mut self, batches: Batch<Tagged>, out: &mut Collector<ChangeBatch>) -> Result<()> {
-        let mut own = batches.records.into_iter().filter(|(table, _)| *table == self.table);
-        own.try_for_each(|(_, batch)| out.push_batch(Batch::of(vec![batch])))
+        for (tag, batch) in batches.records {
+            match &mut self.kept {
+                None if tag == self.table => emit(vec![batch], out)?,
+                Some(kept) if tag == self.table => emit(kept.apply(&batch)?, out)?,
+                Some(kept) if tag == SNAPSHOT_BEGINS | self.table => kept.begin(),
+                Some(kept) if tag == SNAPSHOTS_END => kept.end(),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn poll(&mut self, _now_ms: i64, cx: &mut Context<'_>, out: &mut Collector<ChangeBatch>) -> Result<Flow> {
+        if let Some(kept) = self.kept.as_mut().filter(|kept| kept.is_sweeping())
+            && !self.ctx.task.congestion.register(cx.waker())
+        {
+            emit(kept.sweep()?, out)?;
+        }
+        Ok(Flow::Done)
+    }
+
+    fn next_deadline_ms(&self) -> i64 {
+        if self.can_sweep() { 0 } else { i64::MAX }
     }
 }
 
@@ -209,8 +259,7 @@ mod tests {
     #[test]
     fn the_stored_uid_keeps_its_name_type_and_bytes() {
         let open = |state, uid: &str| {
-            let pick =
-                |ctx: &OperatorContext| Ok(Pick { table: 0, source_uid: uid.into(), ctx: ctx.clone() });
+            let pick = |ctx: &OperatorContext| Ok(Pick::new(0, uid, None, ctx));
             HarnessBuilder::with_state(Default::default(), &state).one_input(pick)
         };
         let uid = "postgres-cdc shop capture 1";

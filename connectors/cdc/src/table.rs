@@ -11,6 +11,8 @@ use flott_types::{Column, Type, ZoneId};
 use crate::batches::Metadata;
 use crate::{Database, Event, Follower, Origin, Pattern};
 
+const KEEP_ROWS: &str = "scan.keep-rows";
+
 /// The options of all databases. `table-name` is here; the address and [`Database::NAMESPACE`] are not.
 pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new("table-name", "The table, or a regular expression for several with the same columns."),
@@ -25,6 +27,11 @@ pub const OPTIONS: &[OptionSpec] = &[
         .formerly(&["debezium.snapshot.max.threads"]),
     OptionSpec::new("scan.on-truncate", "`fail`, or `skip`, which keeps the rows in the job.")
         .default("fail"),
+    OptionSpec::new(
+        KEEP_ROWS,
+        "Keeps all rows in state, so that a new snapshot can mend a lost log or a `TRUNCATE`.",
+    )
+    .default("false"),
     OptionSpec::new(
         "scan.read-changelog-as-append-only.enabled",
         "Emits all rows as inserts. The metadata `row_kind` tells what they were.",
@@ -107,6 +114,7 @@ pub struct Table {
     pub(crate) on_bad_row: OnBadRecord,
     pub(crate) is_append_only: bool,
     pub(crate) skipped: Skipped,
+    pub(crate) keeps_rows: bool,
 }
 
 /// The changes of the log that are left out.
@@ -131,7 +139,7 @@ impl Table {
             return Err(Error::configuration("'changelog-mode' = 'upsert' needs a PRIMARY KEY")
                 .with_remedy("declare one"));
         }
-        Ok(Table {
+        let table = Table {
             id: String::new(),
             name: info.name.clone(),
             namespace: Pattern::new(options.required(D::NAMESPACE)?),
@@ -149,13 +157,35 @@ impl Table {
             on_bad_row: options.on_bad_row("scan")?,
             is_append_only: options.flag("scan.read-changelog-as-append-only.enabled")?,
             skipped: skipped(options)?,
-        })
+            keeps_rows: options.flag(KEEP_ROWS)?,
+        };
+        table.check_keeping().map(|()| table)
+    }
+
+    fn check_keeping(&self) -> Result<()> {
+        let need = match () {
+            () if !self.keeps_rows => return Ok(()),
+            () if self.primary_key.is_empty() => "a PRIMARY KEY",
+            () if !(self.namespace.is_name() && self.pattern.is_name()) => {
+                "the name of one table, and no pattern"
+            }
+            () if !self.holds_table() || self.skipped.truncations => {
+                "the startup mode 'initial', and all changes"
+            }
+            () => return Ok(()),
+        };
+        Err(Error::configuration(format!("'{KEEP_ROWS}' needs {need}")).about(KEEP_ROWS))
     }
 
     pub(crate) fn requested(&self, request: &ScanRequest) -> Table {
         let whole: Vec<Vec<usize>> =
             request.needed.iter().map(|path| path.iter().take(1).copied().collect()).collect();
-        let columns = to_decode(&self.columns, &whole, &self.on_bad_row);
+        // A later version of the query may read other columns of the rows that are kept.
+        let columns = if self.keeps_rows {
+            self.columns.clone()
+        } else {
+            to_decode(&self.columns, &whole, &self.on_bad_row)
+        };
         Table { id: request.uid.clone(), columns, ..self.clone() }
     }
 
@@ -208,8 +238,7 @@ impl Table {
         match self.skipped.truncations || self.report(|| Event::Emptied("it was truncated".into())) {
             true => Ok(()),
             false => Err(Error::configuration(format!(
-                "the table {origin} was truncated, and the log does not hold its rows; empty the job's sinks and start it without its state, or set 'scan.on-truncate' = 'skip' to keep the rows"
-            ))),
+                "the table {origin} was truncated, and the log does not hold its rows; empty the job's sinks and start it without its state, or set 'scan.on-truncate' = 'skip' to keep the rows")).about(&self.id)),
         }
     }
 }

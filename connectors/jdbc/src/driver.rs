@@ -78,6 +78,10 @@ pub trait Connection: Send {
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()>;
 
+    /// Says that the caller alters the tables itself, so writes need not check their types each time.
+    #[doc(hidden)]
+    fn trust_columns(&mut self) {}
+
     /// What restricts the order of writes to a table.
     fn constraints(&mut self, _table: &Relation) -> Result<Constraints> {
         Ok(Constraints::default())

@@ -43,6 +43,15 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
         review.obstacles =
             inspector.problems(&Vec::from_iter(plan.links.iter().map(|link| link.source.name.clone())))?;
     }
+    let names = Vec::from_iter(
+        plan.links.iter().map(|link| &link.source.name).chain(plan.skipped.iter().map(|one| &one.name)),
+    );
+    for pattern in pipeline.tables.idle(&names) {
+        review.warnings.push(format!(
+            "{}: no table matches '{pattern}' yet, or the user may see none",
+            pipeline.tables_place
+        ));
+    }
     for one in &plan.skipped {
         let list = if one.is_obstacle || plan.links.is_empty() {
             &mut review.obstacles

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
-use flott::internal::{Checkpoints, Launch, ProcessRole, checkpoints_of, resync_folder};
+use flott::internal::{Checkpoints, Launch, ProcessRole, checkpoints_of};
 use flott_dataflow::notices::printable;
 use flott_pipeline::{Board, Pipeline, Review, Settings, review};
 use flott_schema::config::{Configuration, options};
@@ -96,7 +96,7 @@ fn start(path: &Path) -> Result<ExitCode> {
     }
     let is_transient = is_embedded && !is_restored && !given.is_set(&options::CHECKPOINTING_DIR);
     let transient_id = is_transient.then(|| format!("{:08x}", stable_hash(&text) as u32));
-    let settings = Settings { board: Arc::default(), requests: resync_folder(&given), transient_id };
+    let settings = Settings { board: Arc::default(), transient_id };
     let _reports = is_embedded.then(|| report(settings.board.clone())).transpose()?;
     job(pipeline, settings, own)?.run(Launch { is_self_contained: true, ..Launch::default() })?;
     Ok(ExitCode::SUCCESS)

@@ -35,6 +35,7 @@ fn it_shows_its_tables_and_outlasts_a_kill_an_upgrade_and_a_savepoint() {
     flott(&["resync", &job, "t"]);
     cluster.executors().into_iter().for_each(kill);
     follows(&mut pipeline, &job);
+    flott(&["rescale", &job, "-p", "2"]);
 
     pipeline.write("transform:\n  - source-table: public.t\n    projection: \\*, UPPER(s) AS loud");
     let upgraded: Value = serde_json::from_str(&flott(&["upgrade", "--json", &job, &file])).unwrap();
@@ -46,5 +47,26 @@ fn it_shows_its_tables_and_outlasts_a_kill_an_upgrade_and_a_savepoint() {
     source.run("DELETE FROM t WHERE id = 0; ALTER TABLE t ADD n INT DEFAULT 3");
     let job = cluster.submit(&[&checkpoints, "-s", savepoint], &[&file]);
     follows(&mut pipeline, &job);
+    cluster.stop();
+}
+
+#[test]
+fn apply_starts_a_pipeline_and_upgrades_it() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, s TEXT); INSERT INTO t VALUES (0, 'a')");
+    let (mut pipeline, cluster, snapshots) =
+        (Pipeline::new(&source, &target, ""), Cluster::start(1), tempfile::tempdir().unwrap());
+    let (jobs, checkpoints) = (
+        pipeline.folder.path().display().to_string(),
+        format!("-Dexecution.checkpointing.dir={}", snapshots.path().display()),
+    );
+    let apply = || run(&mut cluster.flott(&["apply", &checkpoints, &jobs])).succeeded();
+    apply();
+    pipeline.await_equal("t");
+    apply();
+    assert_eq!(cluster.jobs().len(), 1);
+    pipeline.write("transform:\n  - source-table: \\.*.t\n    projection: \\*, UPPER(s) AS loud");
+    apply();
+    pipeline.await_rows("t", "id, loud", &["0|A"]);
     cluster.stop();
 }

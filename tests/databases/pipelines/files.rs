@@ -1,8 +1,9 @@
 //! What a file asks for: plans, names, routes, transforms and types.
 
 use super::{Pipeline, Target, pair};
-use crate::servers::clickhouse;
 use crate::servers::database::{Database, Product};
+use crate::servers::sql::Script;
+use crate::servers::{clickhouse, kafka};
 
 #[test]
 fn a_plan_names_what_is_lost_or_missing_and_changes_nothing() {
@@ -200,4 +201,86 @@ fn nan_and_infinity_pass_within_postgres_and_stop_the_job_elsewhere() {
     let mut pipeline = Pipeline::new(&source, &Target::Jdbc(other), "");
     pipeline.start();
     pipeline.wait_for("leave its column out with a projection");
+}
+
+#[test]
+fn zero_dates_pass_within_mysql_and_stop_the_job_elsewhere() {
+    let (Some((source, target)), Some(other)) = (pair(Product::Mysql), Product::Postgres.database()) else {
+        return;
+    };
+    let insert = |id| {
+        source.run(&format!(
+            "SET sql_mode = 'ALLOW_INVALID_DATES'; INSERT INTO t VALUES ({id}, '2021-02-30', 0, 0)"
+        ));
+    };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, d DATE, m DATETIME(3), s TIMESTAMP NULL)");
+    insert(1);
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    insert(2);
+    pipeline.await_equal("t");
+    target.database().run("UPDATE t SET d = NULL, m = NULL, s = NULL WHERE id = 2");
+    let ended = pipeline.flott(&["verify", "--wait", "0 s", "p.yaml"]);
+    assert!(ended.stdout.contains(r#"{"id":2} differs in 'd', 'm', 's'"#), "{ended:?}");
+
+    let mut pipeline = Pipeline::new(&source, &Target::Jdbc(other), "");
+    pipeline.start();
+    pipeline.wait_for("CONVERT_TO_NULL");
+    pipeline.edit("source:\n", "source:\n  jdbc.properties.zeroDateTimeBehavior: CONVERT_TO_NULL\n");
+    pipeline.start();
+    pipeline.await_rows("t", "id, d, m, s", &["1|NULL|NULL|NULL", "2|NULL|NULL|NULL"]);
+}
+
+#[test]
+fn a_row_that_moves_between_shards_stays() {
+    for product in [Product::Postgres, Product::Mysql] {
+        let Some((source, target)) = pair(product) else { return };
+        source.run(
+            "CREATE TABLE o_1 (id INT PRIMARY KEY, n INT); CREATE TABLE o_2 (id BIGINT PRIMARY KEY, n INT);
+             INSERT INTO o_1 VALUES (1, 1), (2, 2), (3, 3), (4, 4)",
+        );
+        let more = "transform:\n  - source-table: \\.*.o_\\.*\n    primary-keys: id\n\
+                    pipeline:\n  route-mode: first_match\n  schema.change.behavior: evolve";
+        let mut pipeline = Pipeline::new(&source, &target, more);
+        pipeline.start();
+        pipeline.wait_for("tables: 2 following");
+        source.run("INSERT INTO o_2 VALUES (1, 10), (2, 20), (3, 30)");
+        pipeline.await_rows("o", "id, n", &["1|10", "2|20", "3|30", "4|4"]);
+        source.run("DELETE FROM o_1 WHERE id IN (1, 4); DELETE FROM o_2 WHERE id = 2");
+        pipeline.await_rows("o", "id, n", &["1|10", "2|2", "3|30"]);
+        source.run("TRUNCATE o_2");
+        pipeline.await_rows("o", "id, n", &["2|2", "3|3"]);
+    }
+}
+
+#[test]
+fn a_pattern_that_matches_no_table_is_named() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY)");
+    let pipeline = Pipeline::new(&source, &target, "");
+    pipeline.edit("tables: ", "tables: shop.odrers_\\.*, ");
+    let plan = pipeline.flott(&["run", "--plan", "p.yaml"]).succeeded();
+    assert!(plan.contains("no table matches 'shop.odrers_\\.*'"), "{plan}");
+}
+
+#[test]
+fn sql_reads_the_table_back_from_canal_json() {
+    let (Some(source), Some(broker)) = (Product::Mysql.database(), kafka::broker()) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, s TEXT); INSERT INTO t VALUES (1, 'a'), (2, 'b')");
+    let topic = broker.topic("canal", 1);
+    let mut pipeline = Pipeline::new(&source, &Target::Kafka(broker, topic.clone()), "");
+    pipeline.edit("sink:\n", "sink:\n  value.format: canal-json\n");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("UPDATE t SET s = NULL WHERE id = 1; DELETE FROM t WHERE id = 2");
+    let mut script = Script::start(&format!(
+        "CREATE TABLE t (id INT, s STRING) WITH ('connector' = 'kafka', 'properties.bootstrap.servers' = '{}', 'topic' = '{}',
+           'scan.startup.mode' = 'earliest-offset', 'format' = 'canal-json');
+         CREATE TABLE o (id INT, s STRING) WITH ('connector' = 'print'); INSERT INTO o SELECT * FROM t;",
+        broker.address, topic
+    ));
+    let mut lines = script.wait_for_lines(5);
+    lines.sort();
+    assert_eq!(lines, ["+I[1, a]", "+I[2, b]", "+U[1, null]", "-D[2, b]", "-U[1, a]"]);
 }

@@ -24,7 +24,25 @@ struct Pipeline {
     source: Database,
     target: Target,
     folder: TempDir,
-    process: Option<Child>,
+    process: Option<Group>,
+}
+
+/// A command with its children, which are all killed when it is dropped.
+pub struct Group(Child);
+
+impl Group {
+    pub fn spawn(command: &mut Command) -> Self {
+        Group(command.process_group(0).stdin(Stdio::null()).spawn().unwrap())
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        // A job is a child of its command, and would end in order without it.
+        // SAFETY: touches no memory; an id is not reused while its group has members.
+        unsafe { libc::killpg(self.0.id() as i32, libc::SIGKILL) };
+        let _ = self.0.wait();
+    }
 }
 
 /// What the source has before a table's name.
@@ -66,6 +84,12 @@ impl Pipeline {
         std::fs::write(self.folder.path().join("p.yaml"), text).unwrap();
     }
 
+    /// Replaces a text in the file.
+    fn edit(&self, old: &str, new: &str) {
+        let path = self.folder.path().join("p.yaml");
+        std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replacen(old, new, 1)).unwrap();
+    }
+
     fn command(&self, words: &[&str]) -> Command {
         let mut command = flott(words);
         command.current_dir(self.folder.path());
@@ -86,17 +110,11 @@ impl Pipeline {
             File::options().create(true).append(true).open(self.folder.path().join("output")).unwrap();
         let mut command =
             self.command(&["run", "--state", "state", "-Dexecution.checkpointing.interval=200ms", "p.yaml"]);
-        command.process_group(0).stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
-        self.process = Some(command.spawn().unwrap());
+        self.process = Some(Group::spawn(command.stdout(output.try_clone().unwrap()).stderr(output)));
     }
 
     fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            // The job is a child of the command, and would end in order without it.
-            // SAFETY: touches no memory; an id is not reused while its group has members.
-            unsafe { libc::killpg(process.id() as i32, libc::SIGKILL) };
-            let _ = process.wait();
-        }
+        self.process = None;
     }
 
     /// Of all its processes.
@@ -143,7 +161,7 @@ impl Pipeline {
         wanted.sort();
         let look = || {
             assert_eq!(
-                self.process.as_mut().and_then(|process| process.try_wait().unwrap()),
+                self.process.as_mut().and_then(|process| process.0.try_wait().unwrap()),
                 None,
                 "the job has ended"
             );

@@ -101,7 +101,7 @@ fn run(source: &Database, target: &Target, seed: u64) {
         println!("{statements};");
         std::thread::sleep(Duration::from_millis(random.below(80)));
         if step % STEPS_PER_KILL == STEPS_PER_KILL / 2 && step < kills * STEPS_PER_KILL {
-            assert_eq!(pipeline.process.as_mut().unwrap().try_wait().unwrap(), None, "the job has ended");
+            assert_eq!(pipeline.process.as_mut().unwrap().0.try_wait().unwrap(), None, "the job has ended");
             pipeline.kill();
             pipeline.write(&settings(1 + random.below(8)));
             println!("-- killed");

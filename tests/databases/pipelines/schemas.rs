@@ -124,3 +124,23 @@ fn evolve_creates_the_target_of_another_key_anew() {
     pipeline.await_equal("t");
     pipeline.await_equal("u");
 }
+
+#[test]
+fn try_evolve_goes_on_where_the_target_refuses() {
+    let Some(mut pipeline) = started(&behavior("try_evolve")) else { return };
+    pipeline
+        .target
+        .database()
+        .run(&format!("CREATE VIEW report AS SELECT a FROM {}.t", pipeline.target.name()));
+    pipeline.source.run("ALTER TABLE t DROP a; INSERT INTO t VALUES (2, 4)");
+    pipeline.wait_for("the job goes on without it");
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn by_default_another_key_stops_the_job_before_a_row_is_overwritten() {
+    let Some(pipeline) = started("") else { return };
+    pipeline.source.run("BEGIN; ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, a); INSERT INTO t VALUES (1, 5, 6); COMMIT");
+    pipeline.wait_for("key");
+    assert_eq!(pipeline.target.rows("t", "*").unwrap(), ["1|2|3"]);
+}

@@ -2,6 +2,7 @@
 
 mod filter;
 mod lookup;
+pub mod mirror;
 mod parts;
 mod rows;
 mod scan;

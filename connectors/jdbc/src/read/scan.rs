@@ -1,13 +1,14 @@
 //! The scan. With a key, a part is read in its order and resumes after the last key. Without one, the query runs again,
 //! and the rows that were passed on must come first.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use flott_connector_base::columns::to_decode;
 use flott_connector_base::options::{Node, Options};
 use flott_connector_base::scan::{Output, PartReader, Query, QuerySource, in_time};
 use flott_connectors::OnBadRecord;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_types::Column;
 use flott_types::connector::{Scan, ScanRequest, TableInfo};
@@ -30,7 +31,11 @@ pub struct TableScan {
     pushdown: Pushdown,
     /// With the type `NULL` where they are not needed.
     columns: Vec<Column>,
+    spare: Option<Spare>,
 }
+
+/// A connection that reads take in turns, since a login costs more than a small table.
+pub type Spare = Arc<Mutex<Option<Box<dyn Connection>>>>;
 
 impl TableScan {
     pub fn new(table: Table, info: &TableInfo, options: &Options<'_>) -> Result<Self> {
@@ -43,7 +48,26 @@ impl TableScan {
             pushdown: Pushdown::default(),
             columns: table.columns.clone(),
             table,
+            spare: None,
         })
+    }
+
+    pub fn with_spare(self, spare: Spare) -> Self {
+        TableScan { spare: Some(spare), ..self }
+    }
+
+    fn take_connection(&self) -> Result<Box<dyn Connection>> {
+        self.spare
+            .as_ref()
+            .and_then(|spare| lock(spare).take())
+            .map_or_else(|| self.table.server.connect(false), Ok)
+    }
+
+    /// Only after a success.
+    fn give_back(&self, connection: Box<dyn Connection>) {
+        if let Some(spare) = &self.spare {
+            *lock(spare) = Some(connection);
+        }
     }
 
     pub fn into_source(self) -> QuerySource {
@@ -81,7 +105,8 @@ impl Scan for TableScan {
 
 impl Query for TableScan {
     fn parts(&self, readers: u32) -> Result<Vec<Vec<u8>>> {
-        let connection = &mut *self.table.server.connect(false)?;
+        let mut own = self.take_connection()?;
+        let connection = &mut *own;
         let source = self.table.source(connection)?;
         let key = parts::usable_key(&source.relation);
         let readers = if self.pushdown.limit.is_some() || self.partitions.is_some() { 1 } else { readers };
@@ -92,21 +117,23 @@ impl Query for TableScan {
             let all = partitions.conditions(&in_query(connection, &column.name)).into_iter();
             parts = all.map(|conditions| Part { conditions, ..parts[0].clone() }).collect();
         }
+        self.give_back(own);
         parts.iter().map(Part::encode).collect()
     }
 
     fn connect(&self) -> Result<Box<dyn PartReader>> {
-        let mut connection = self.table.server.connect(false)?;
+        let mut connection = self.take_connection()?;
         let source = self.table.source(&mut *connection)?;
         let filter = Filter { connection: &*connection, table: &self.table, relation: &source.relation };
         let filters = self.pushdown.conditions.iter().filter_map(|condition| filter.sql(condition)).collect();
-        Ok(Box::new(Reader { scan: self.clone(), connection, source, filters }))
+        Ok(Box::new(Reader { scan: self.clone(), connection: Some(connection), source, filters }))
     }
 }
 
 struct Reader {
     scan: TableScan,
-    connection: Box<dyn Connection>,
+    /// `None` during a read, and after its error.
+    connection: Option<Box<dyn Connection>>,
     source: Source,
     filters: Vec<String>,
 }
@@ -126,14 +153,21 @@ impl Reader {
     }
 }
 
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.connection.take().into_iter().for_each(|connection| self.scan.give_back(connection));
+    }
+}
+
 impl PartReader for Reader {
     fn read(&mut self, part: &[u8], output: &mut Output<'_>) -> Result<()> {
+        let mut connection = self.connection.take().map_or_else(|| self.scan.take_connection(), Ok)?;
         let (mut part, table) = (Part::decode(part)?, &self.scan.table);
         let mut rows = Rows::new(table, &self.source.relation, &self.scan.columns)?;
         let key = part.key.iter().map(|name| self.select_key(&mut rows, name)).collect::<Result<Vec<_>>>()?;
         rows.select_any(&self.source.relation)?;
         let limit = self.scan.pushdown.limit.map(|limit| format!(" LIMIT {}", limit.min(i64::MAX as u64)));
-        let clauses = part.clauses(&*self.connection, &self.filters);
+        let clauses = part.clauses(&*connection, &self.filters);
         let from = format!("{}{clauses}{}", self.source.from, limit.unwrap_or_default());
 
         let (passed_on, mut seen) = (part.seen, Seen::default());
@@ -142,7 +176,7 @@ impl PartReader for Reader {
             (part.after, part.seen) = (parts::last_key(&*table.server, &rows.fields, &selected, &key)?, seen);
             output.push(batch, part.encode()?)
         };
-        self.connection.select(&rows.fields.clone(), &from, &mut |row| {
+        connection.select(&rows.fields.clone(), &from, &mut |row| {
             if key.is_empty() {
                 seen.add(row.bytes());
                 if seen.rows <= passed_on.rows {
@@ -153,6 +187,7 @@ impl PartReader for Reader {
             rows.push(row, output.bad_rows)?;
             if rows.is_full(output.batch_rows) { push(&mut rows, seen, output) } else { Ok(()) }
         })?;
+        self.connection = Some(connection);
         if seen.rows < passed_on.rows {
             return Err(cannot_resume(table));
         }

@@ -8,27 +8,39 @@ use flott_connector_base::mirror::{
     Attempt, Ddl, Described, Field, Layout, Mirror, MirrorClient, Origin, Prepared, TableName, Traits,
 };
 use flott_connector_base::options::Options;
-use flott_connector_base::scan::QuerySource;
-use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::{ErrorKind, Result};
-use flott_types::connector::{Lookup, TableInfo};
-use flott_types::{Column, Type, ZoneId};
+use flott_types::connector::Lookup;
+use flott_types::{Type, ZoneId};
 
 use super::TableWrite;
 use super::keyed::Keyed;
 pub use super::marker::NAME as MARKER_TABLE;
 use super::marker::{self, Marker};
-use crate::read::TableScan;
+pub use crate::read::mirror::Reads;
+use crate::read::mirror::declared;
 use crate::table::Table;
 use crate::{Connection, Driver, Server, ServerColumn, Url, Values, choose_driver, options};
 
 /// Of one statement.
 const ROWS_MAX: usize = 10_000;
+/// Fewer new rows are not worth a savepoint.
+const APPENDED_ROWS_MIN: usize = 1000;
+/// After a new row has met its key, as in a replay, so many writes try no append.
+const WRITES_WITHOUT_APPEND: u32 = 8;
 
 /// The names, types and DDL of a kind of database. Its methods are those of [`Mirror`] and [`MirrorClient`].
 pub trait Dialect: Send + Sync {
     fn driver(&self) -> Arc<dyn Driver>;
     fn traits(&self) -> Traits;
+
+    /// Whether an append is so much faster than an upsert that it is tried first for new rows.
+    fn appends_faster(&self) -> bool {
+        false
+    }
+
+    /// Adds the parameters with which the server takes all values of a source.
+    fn complete(&self, _url: &mut Url) {}
     fn name(&self, url: &Url, name: &TableName, is_routed: bool) -> Result<(TableName, String)>;
     fn stored(&self, field: &Field, key_parts: usize) -> Result<(Field, Option<&'static str>)>;
     /// With a type that loses nothing.
@@ -46,22 +58,6 @@ pub fn first_value(connection: &mut dyn Connection, sql: &str) -> Result<String>
     Ok(connection.query(sql)?.into_iter().flatten().next().flatten().unwrap_or_default())
 }
 
-fn declared(layout: &Layout, options: &BTreeMap<String, String>) -> TableInfo {
-    let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
-    layout.declared(
-        options,
-        &[("table-name", &format!("{}.{}", quoted(&layout.name.schema), quoted(&layout.name.table)))],
-    )
-}
-
-/// The rows of a table, in parts.
-pub fn query(driver: &dyn Driver, url: &Url, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
-    let info =
-        declared(&Layout { name: name.clone(), columns: columns.into(), key: Vec::new() }, &BTreeMap::new());
-    let options = Options::declared(&info.options, options::of_table())?;
-    Ok(TableScan::new(Table::new(&info, &options, driver, url)?, &info, &options)?.into_source())
-}
-
 /// With the place of its server. `given` has `url`, `username` and `password`.
 pub fn open(
     dialects: &[Arc<dyn Dialect>],
@@ -73,6 +69,7 @@ pub fn open(
     url.user = options.text("username").map(String::from).or(url.user);
     url.password = options.text("password").map(String::from).or(url.password);
     let dialect = dialects[drivers.iter().position(|one| Arc::ptr_eq(one, &driver)).unwrap_or(0)].clone();
+    dialect.complete(&mut url);
     let server = driver.server(&url, ZoneId::UTC)?;
     Ok((
         Arc::new(Database(Arc::new(Shared { dialect, url: url.clone(), server, markers: OnceLock::new() }))),
@@ -119,12 +116,13 @@ impl Mirror for Database {
     }
 
     fn connect(&self, writer: usize) -> Result<Box<dyn MirrorClient>> {
-        let (shared, connection) = (self.0.clone(), self.0.server.connect(true)?);
+        let (shared, mut connection) = (self.0.clone(), self.0.server.connect(true)?);
+        connection.trust_columns();
         Ok(Box::new(Client { shared, connection, writer, tables: Prepared::default(), is_open: false }))
     }
 
     fn scan(&self, table: &Layout, each: &mut dyn FnMut(ChangeBatch) -> Result<()>) -> Result<()> {
-        query(&*self.0.dialect.driver(), &self.0.url, &table.name, &table.columns)?.load(each)
+        Reads::new(self.0.dialect.driver(), self.0.url.clone()).query(&table.name, &table.columns)?.load(each)
     }
 }
 
@@ -132,7 +130,8 @@ struct Client {
     shared: Arc<Shared>,
     connection: Box<dyn Connection>,
     writer: usize,
-    tables: Prepared<Keyed>,
+    /// Each with the writes that it has yet to make without an append.
+    tables: Prepared<(Keyed, u32)>,
     is_open: bool,
 }
 
@@ -145,23 +144,42 @@ impl Client {
     fn send(&mut self, table: &Arc<Layout>, rows: &ChangeBatch, appends: bool) -> Result<()> {
         let Client { shared, connection, tables, is_open, .. } = self;
         let connection = &mut **connection;
-        let keyed = tables.get(table, || {
-            let info = declared(table, &BTreeMap::new());
+        let (keyed, pause) = tables.get(table, || {
+            let info = declared(table);
             let options = Options::declared(&info.options, options::of_table())?;
             let found = Table::new(&info, &options, &*shared.dialect.driver(), &shared.url)?;
-            Keyed::find(connection, &TableWrite::new(found, &info, &options)?)
+            Ok((Keyed::find(connection, &TableWrite::new(found, &info, &options)?)?, 0))
         })?;
         if !std::mem::replace(is_open, true) {
             connection.execute("BEGIN")?;
         }
-        if appends {
+        let append = |connection: &mut dyn Connection, positions: &[u32]| {
             let columns = &mut Cells::of_columns(&table.columns, rows.columns())?.children;
-            let rows = &Vec::from_iter(0..rows.len() as u32);
-            return connection.append(&keyed.relation, &keyed.fields, Values { columns, rows });
+            connection.append(&keyed.relation, &keyed.fields, Values { columns, rows: positions })
+        };
+        if appends {
+            return append(connection, &Vec::from_iter(0..rows.len() as u32));
         }
         // Deletes come first, since the server may take two of our keys for one.
-        let (deletes, upserts) = keyed.in_order(rows)?;
+        let (deletes, mut upserts) = keyed.in_order(rows)?;
         deletes.chunks(ROWS_MAX).try_for_each(|some| keyed.delete(connection, rows, some))?;
+        let is_new = |row: &u32| rows.kinds().get(*row as usize) == RowKind::Insert;
+        let new = Vec::from_iter(upserts.iter().copied().filter(is_new));
+        if new.len() >= APPENDED_ROWS_MIN && shared.dialect.appends_faster() {
+            *pause = pause.saturating_sub(1);
+            if *pause == 0 {
+                connection.execute("SAVEPOINT new_rows")?;
+                match append(connection, &new) {
+                    Ok(()) => upserts.retain(|row| !is_new(row)),
+                    Err(error) if error.kind() == ErrorKind::BadInput => {
+                        connection.execute("ROLLBACK TO SAVEPOINT new_rows")?;
+                        *pause = WRITES_WITHOUT_APPEND;
+                    }
+                    Err(error) => return Err(error),
+                }
+                connection.execute("RELEASE SAVEPOINT new_rows")?;
+            }
+        }
         upserts.chunks(ROWS_MAX).try_for_each(|some| keyed.upsert(connection, rows, some))
     }
 }

@@ -6,10 +6,11 @@ use std::time::Duration;
 use flott_cdc::{Capture, Database, Startup};
 use flott_connector_base::options::{OptionSpec, Options};
 use flott_jdbc::Url;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorKind, Result};
 use flott_types::connector::TableConnector;
 
 use super::binlog::gtid::GtidSet;
+use super::dump::{RIGHT_SERVER, START_ANEW};
 use super::options::{CHUNK_COLUMN, MySql, Settings, Start};
 use super::progress::Progress;
 use crate::values::ZeroDates;
@@ -126,6 +127,12 @@ impl Database for MySql {
 
     fn capture(capture: Capture<Self>) -> Result<()> {
         super::session::run(&capture)
+    }
+
+    fn needs_new_snapshot(error: &Error) -> bool {
+        // A replica that lags gives a transient error.
+        let text = error.to_string();
+        error.kind() != ErrorKind::Io && text.contains(START_ANEW) && !text.contains(RIGHT_SERVER)
     }
 }
 

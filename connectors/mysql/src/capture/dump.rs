@@ -26,6 +26,7 @@ const NON_BLOCKING: u16 = 1;
 const THROUGH_GTIDS: u16 = 4;
 
 pub const START_ANEW: &str = "empty the job's sinks and start it without its state";
+pub const RIGHT_SERVER: &str = "connect to that server";
 
 pub struct Dump {
     connection: Connection,
@@ -52,7 +53,7 @@ impl Dump {
             let name = server.name().to_string();
             if !is_same {
                 return Err(Error::configuration(format!(
-                    "{name} is not the server whose log was read, and without GTIDs {position} means nothing there; connect to that server, or {START_ANEW}; gtid_mode = ON allows a failover"
+                    "{name} is not the server whose log was read, and without GTIDs {position} means nothing there; {RIGHT_SERVER}, or {START_ANEW}; gtid_mode = ON allows a failover"
                 )));
             }
             if !server.files()?.iter().any(|(file, size)| *file == position.file && position.offset <= *size)

@@ -9,6 +9,8 @@ use flott_cdc::{Problems, Table, decode_progress};
 use flott_connector_base::mirror::TableName;
 use flott_connector_base::retry::{Stop, transient};
 use flott_connector_base::scan::QuerySource;
+use flott_dataflow::columnar::ChangeBatch;
+use flott_jdbc::mirror::Reads;
 use flott_schema::Result;
 use flott_types::Column;
 
@@ -18,7 +20,7 @@ use super::options::{MySql, Settings};
 use super::progress::{Position, Progress, file_number};
 use super::server::Server;
 use crate::client::{TextRow, optional, quote};
-use crate::driver::portable_field;
+use crate::driver::{IN_UTC, add_session_variables, portable_field};
 
 /// Above the 10 s for which a commit waits for a semi-synchronous replica by default.
 const VISIBLE_WITHIN: Duration = Duration::from_secs(60);
@@ -30,14 +32,22 @@ const UNLOGGED_CASCADES: &str = "a foreign key of it cascades, and this server d
 
 /// `options` are those of `mysql-cdc`.
 pub fn upstream(options: &BTreeMap<String, String>, choices: Choices) -> Result<Arc<dyn Upstream>> {
-    // A `TIMESTAMP` is copied as an instant, so the server's zone does not matter.
     let mut options = options.clone();
-    options.entry("server-time-zone".into()).or_insert("UTC".into());
+    // A `TIMESTAMP` is copied as an instant, or as its text in UTC.
+    options.retain(|key, _| !key.ends_with(".serverTimezone") && !key.ends_with(".connectionTimeZone"));
+    options.insert("server-time-zone".into(), "UTC".into());
+    options.entry("jdbc.properties.zeroDateTimeBehavior".into()).or_insert("EXCEPTION".into());
     follow::upstream::<MySql>(&options, choices)
 }
 
 fn ordinal(position: &Position) -> u64 {
     position.order().0 << 40 | position.offset
+}
+
+fn reads(settings: &Settings) -> Reads {
+    let mut url = settings.url.clone();
+    add_session_variables(&mut url, IN_UTC);
+    Reads::new(crate::driver(), url)
 }
 
 impl Followed for MySql {
@@ -48,15 +58,11 @@ impl Followed for MySql {
     }
 
     fn inspect(settings: &Settings, _pattern: &Table, choices: Choices) -> Result<Box<dyn Inspector>> {
-        Ok(Box::new(Source { server: Server::open(&settings.login)?, choices }))
+        Ok(Box::new(Source { server: Server::open(&settings.login)?, reads: reads(settings), choices }))
     }
 
     fn query(settings: &Settings, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
-        let mut url = settings.url.clone();
-        if url.parameter("zeroDateTimeBehavior").is_none() {
-            url.parameters.push(("zeroDateTimeBehavior".into(), "CONVERT_TO_NULL".into()));
-        }
-        flott_jdbc::mirror::query(&*crate::driver(), &url, name, columns)
+        reads(settings).query(name, columns)
     }
 
     fn position(progress: &Progress) -> Option<u64> {
@@ -66,6 +72,7 @@ impl Followed for MySql {
 
 struct Source {
     server: Server,
+    reads: Reads,
     choices: Choices,
 }
 
@@ -219,6 +226,20 @@ impl Inspector for Source {
         let found =
             connection.query(&format!("SELECT 1 FROM {} LIMIT 0", quote::table(&name.schema, &name.table)));
         Ok(found.is_err() && connection.error_code().is_some_and(|code| MISSING.contains(&code)))
+    }
+
+    fn query(&self, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
+        self.reads.query(name, columns)
+    }
+
+    fn fetch(
+        &self,
+        name: &TableName,
+        columns: &[Column],
+        key: &[Column],
+        keys: &ChangeBatch,
+    ) -> Result<ChangeBatch> {
+        self.reads.fetch(name, columns, key, keys)
     }
 
     fn retained_bytes(&mut self, progress: &[u8]) -> Result<Option<u64>> {

@@ -69,6 +69,10 @@ impl flott_cdc::Progress for Progress {
         Some(Progress { position, sent, skips_before_ms, zone, layouts, tables, keeps_web_letters: true })
     }
 
+    fn forget(&mut self, scan: &str) {
+        Arc::make_mut(&mut self.tables).remove(scan);
+    }
+
     fn cut(&self) -> Cut {
         match self.tables.values().flat_map(BTreeMap::values).all(|copied| *copied == Copied::All) {
             _ if !self.sent.is_empty() => Cut::Partial,

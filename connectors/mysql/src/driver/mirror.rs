@@ -19,6 +19,23 @@ const VARCHAR_MAX: usize = 1024;
 /// These compare all bytes, also the spaces at the end. MySQL 5.7 has neither.
 const COLLATIONS: &str = "'utf8mb4_0900_bin', 'utf8mb4_nopad_bin'";
 
+/// A `TIMESTAMP` passes between two servers as its text in this zone.
+pub const IN_UTC: &str = "time_zone='+00:00'";
+/// The target takes zero dates, as a source may have.
+const ANY_DATES: &str = "sql_mode='STRICT_ALL_TABLES,ALLOW_INVALID_DATES'";
+
+/// They count after those that the user has given.
+pub fn add_session_variables(url: &mut Url, assignments: &str) {
+    const KEY: &str = "sessionVariables";
+    let all =
+        Vec::from_iter(url.parameter(KEY).filter(|given| !given.is_empty()).into_iter().chain([assignments]))
+            .join(",");
+    url.parameters.retain(|(key, _)| {
+        !key.eq_ignore_ascii_case(KEY) && !key.eq_ignore_ascii_case("forceConnectionTimeZoneToSession")
+    });
+    url.parameters.push((KEY.into(), all));
+}
+
 pub fn dialect() -> Arc<dyn Dialect> {
     Arc::new(MySql)
 }
@@ -76,6 +93,10 @@ impl Dialect for MySql {
 
     fn traits(&self) -> Traits {
         Traits { dialect: "mysql", ignores_case_of_columns: true, ..Traits::default() }
+    }
+
+    fn complete(&self, url: &mut Url) {
+        add_session_variables(url, &format!("{IN_UTC},{ANY_DATES}"));
     }
 
     fn name(&self, url: &Url, name: &TableName, is_routed: bool) -> Result<(TableName, String)> {

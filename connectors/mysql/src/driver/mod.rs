@@ -14,5 +14,5 @@ mod url;
 mod writes;
 
 pub use connection::{driver, jdbc};
-pub use mirror::{dialect, portable_field};
+pub use mirror::{IN_UTC, add_session_variables, dialect, portable_field};
 pub use url::{settings, zero_dates};

@@ -1,6 +1,6 @@
 //! The server's tables that the scans stand for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::str::FromStr;
 
 use flott_cdc::Table;
@@ -167,8 +167,16 @@ impl Catalog {
         let mut all = rows(connection, sql)?.into_iter().map(listed).collect::<Result<Vec<_>>>()?;
         all.retain(|(_, schema, name)| is_wanted(schema, name));
         let mut catalog = Catalog { tables: BTreeMap::new(), matches: Vec::new() };
+        let by_name = HashMap::<_, _>::from_iter(all.iter().map(|one| ((&*one.1, &*one.2), one)));
         for (at, scan) in scans.iter().enumerate() {
-            for (oid, schema, name) in scan.select(&all, |(_, schema, name)| (schema, name)) {
+            // A pipeline has a scan for each table, by its exact name.
+            let own = scan
+                .follower
+                .as_ref()
+                .and_then(|_| by_name.get(&(scan.namespace.text(), scan.pattern.text())));
+            for (oid, schema, name) in
+                own.map_or_else(|| scan.select(&all, |(_, schema, name)| (schema, name)), |own| vec![*own])
+            {
                 let found =
                     Found { oid: *oid, schema: schema.clone(), name: name.clone(), ..Found::default() };
                 catalog.tables.insert(*oid, found);

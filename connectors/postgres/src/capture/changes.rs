@@ -11,9 +11,9 @@ use super::catalog::{Catalog, row};
 use super::follow::logged;
 use super::ghosts::{Ghost, Ghosts};
 use super::layout::{Columns, Layout, check_swap, check_widening};
-use super::options::Capture;
+use super::options::{Capture, scan_position};
 use super::pgoutput::{Cell, Message, Old, Parser, Relation, Row};
-use super::progress::{Attribute, Captured, Lsn, Position, Progress};
+use super::progress::{Attribute, Captured, Fingerprint, Lsn, Position, Progress};
 use super::reselect::{Reselected, reselect};
 use super::slot::START_ANEW;
 use crate::client::{Connection, quote_name};
@@ -117,9 +117,9 @@ impl<'a> Changes<'a> {
         }
     }
 
-    /// Takes over the tables after a step that was not its own.
-    pub fn set_tables(&mut self, tables: Vec<Captured>) {
-        self.tables = tables;
+    /// Takes over those of a step that is not its own.
+    pub fn set_fingerprints(&mut self, fingerprints: &[(usize, Fingerprint)]) {
+        fingerprints.iter().for_each(|(at, own)| self.tables[*at].fingerprint = Some(own.clone()));
     }
 
     /// The place of the commit of the transaction that is being read.
@@ -189,6 +189,8 @@ impl<'a> Changes<'a> {
     }
 
     fn describe(&mut self, relation: Relation, before: Option<u32>) -> Result<()> {
+        // The server describes a table again after any DDL on it.
+        self.capture.tables[0].report(|| Event::Altered);
         let is_own = |table: &Captured| table.oid == relation.oid && !table.is_left_out();
         let before = before.filter(|_| !self.catalog.tables.contains_key(&relation.oid));
         if let Some(root) = before {
@@ -208,7 +210,7 @@ impl<'a> Changes<'a> {
         let mut layouts = Vec::new();
         for (at, table) in self.tables.iter().enumerate().filter(|(_, table)| is_own(table)) {
             let scans = &self.capture.tables;
-            let scan = scans.iter().position(|scan| scan.id == table.scan).ok_or_else(malformed)?;
+            let scan = scan_position(scans, &table.scan, at).ok_or_else(malformed)?;
             let database = &self.capture.settings[scan].login.database;
             let origin = Origin::new(database, Some(&relation.schema), &relation.name, table.version);
             let (attributes, control) = (relation.columns.clone(), &mut self.control);

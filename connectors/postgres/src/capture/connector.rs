@@ -6,13 +6,14 @@ use std::time::Duration;
 use flott_cdc::{Database, Startup};
 use flott_connector_base::net::{Tls, TlsMode};
 use flott_connector_base::options::{OptionSpec, Options};
-use flott_schema::Result;
 use flott_schema::config::parse_duration;
+use flott_schema::{Error, Result};
 use flott_types::connector::TableConnector;
 
 use super::options::{Capture, Postgres, Settings};
 use super::progress::Progress;
-use super::session;
+use super::slot::{self, START_ANEW};
+use super::{follow, session};
 use crate::client;
 
 /// The connector `postgres-cdc`.
@@ -136,6 +137,20 @@ impl Database for Postgres {
 
     fn capture(capture: Capture) -> Result<()> {
         session::run(&capture)
+    }
+
+    fn needs_new_snapshot(error: &Error) -> bool {
+        let text = error.to_string();
+        text.contains(START_ANEW) && !slot::BETTER_REMEDIES.iter().any(|remedy| text.contains(remedy))
+    }
+
+    fn release(settings: &Settings, progress: &Progress) -> Result<()> {
+        let Some(own) = &progress.slot else { return Ok(()) };
+        let mut connection = follow::primary(settings)?;
+        match slot::find(&mut connection, &own.name)? {
+            Some(found) if found.is_lost => connection.query(&slot::dropping(&own.name)).map(drop),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -9,7 +9,9 @@ use flott_connector_base::mirror::{Field, TableName};
 use flott_connector_base::net::TlsMode;
 use flott_connector_base::retry::Stop;
 use flott_connector_base::scan::QuerySource;
+use flott_dataflow::columnar::ChangeBatch;
 use flott_jdbc::Url;
+use flott_jdbc::mirror::Reads;
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::Column;
 
@@ -60,37 +62,11 @@ impl Followed for Postgres {
         _choices: follow::Choices,
     ) -> Result<Box<dyn Inspector>> {
         let (connection, settings, pattern) = (primary(settings)?, settings.clone(), pattern.clone());
-        Ok(Box::new(Server { connection, settings, pattern }))
+        Ok(Box::new(Server { connection, reads: reads(&settings), settings, pattern }))
     }
 
-    fn query(
-        Settings { login, hosts, .. }: &Settings,
-        name: &TableName,
-        columns: &[Column],
-    ) -> Result<QuerySource> {
-        let mode = match login.tls.mode {
-            TlsMode::Disable => "disable",
-            TlsMode::Prefer => "prefer",
-            TlsMode::Require => "require",
-            TlsMode::VerifyCa => "verify-ca",
-            _ => "verify-full",
-        };
-        let path = |path: &Option<std::path::PathBuf>| path.as_ref().map(|path| path.display().to_string());
-        let parameters = [
-            ("sslmode", Some(mode.into())),
-            ("sslrootcert", path(&login.tls.authorities)),
-            ("sslcert", path(&login.tls.certificate)),
-            ("sslkey", path(&login.tls.key)),
-            ("sslpassword", login.tls.key_password.clone()),
-            ("targetServerType", (hosts.len() > 1).then(|| "primary".into())),
-        ];
-        let mut url = Url::default();
-        (url.scheme, url.database) = ("postgresql".into(), login.database.clone());
-        (url.user, url.password) = (Some(login.user.clone()), login.password.clone());
-        url.hosts = hosts.iter().map(|(host, port)| (host.clone(), Some(*port))).collect();
-        url.parameters =
-            parameters.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect();
-        flott_jdbc::mirror::query(&*crate::driver(), &url, name, columns)
+    fn query(settings: &Settings, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
+        reads(settings).query(name, columns)
     }
 
     fn position(progress: &Progress) -> Option<u64> {
@@ -98,8 +74,33 @@ impl Followed for Postgres {
     }
 }
 
+fn reads(Settings { login, hosts, .. }: &Settings) -> Reads {
+    let mode = match login.tls.mode {
+        TlsMode::Disable => "disable",
+        TlsMode::Prefer => "prefer",
+        TlsMode::Require => "require",
+        TlsMode::VerifyCa => "verify-ca",
+        _ => "verify-full",
+    };
+    let path = |path: &Option<std::path::PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let parameters = [
+        ("sslmode", Some(mode.into())),
+        ("sslrootcert", path(&login.tls.authorities)),
+        ("sslcert", path(&login.tls.certificate)),
+        ("sslkey", path(&login.tls.key)),
+        ("sslpassword", login.tls.key_password.clone()),
+        ("targetServerType", (hosts.len() > 1).then(|| "primary".into())),
+    ];
+    let mut url = Url::default();
+    (url.scheme, url.database) = ("postgresql".into(), login.database.clone());
+    (url.user, url.password) = (Some(login.user.clone()), login.password.clone());
+    url.hosts = hosts.iter().map(|(host, port)| (host.clone(), Some(*port))).collect();
+    url.parameters = parameters.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect();
+    Reads::new(crate::driver(), url)
+}
+
 /// The first host that is no standby, or else one that is.
-fn primary(settings: &Settings) -> Result<Connection> {
+pub fn primary(settings: &Settings) -> Result<Connection> {
     let mut other = Err(Error::internal("a capture without hosts"));
     for (host, port) in settings.hosts.iter().cloned() {
         match Connection::connect(&client::Settings { host, port, ..settings.login.clone() }) {
@@ -119,6 +120,7 @@ fn primary(settings: &Settings) -> Result<Connection> {
 
 struct Server {
     connection: Connection,
+    reads: Reads,
     settings: Settings,
     pattern: Table,
 }
@@ -210,13 +212,6 @@ impl Server {
         table.obstacles = problems.each();
         table
     }
-
-    fn slot(&mut self, progress: &[u8]) -> Result<Option<(String, slot::FoundSlot)>> {
-        let Some(own) = decode_progress::<Progress>(progress).ok().and_then(|progress| progress.slot) else {
-            return Ok(None);
-        };
-        Ok(slot::find(&mut self.connection, &own.name)?.map(|found| (own.name, found)))
-    }
 }
 
 impl Inspector for Server {
@@ -273,13 +268,23 @@ impl Inspector for Server {
     }
 
     fn retained_bytes(&mut self, progress: &[u8]) -> Result<Option<u64>> {
-        Ok(self.slot(progress)?.map(|(_, found)| found.retained_bytes))
+        let Some(own) = decode_progress::<Progress>(progress).ok().and_then(|progress| progress.slot) else {
+            return Ok(None);
+        };
+        Ok(slot::find(&mut self.connection, &own.name)?.map(|found| found.retained_bytes))
     }
 
-    fn forget(&mut self, progress: &[u8]) -> Result<()> {
-        match self.slot(progress)? {
-            Some((name, found)) if found.is_lost => self.connection.query(&slot::dropping(&name)).map(drop),
-            _ => Ok(()),
-        }
+    fn query(&self, name: &TableName, columns: &[Column]) -> Result<QuerySource> {
+        self.reads.query(name, columns)
+    }
+
+    fn fetch(
+        &self,
+        name: &TableName,
+        columns: &[Column],
+        key: &[Column],
+        keys: &ChangeBatch,
+    ) -> Result<ChangeBatch> {
+        self.reads.fetch(name, columns, key, keys)
     }
 }

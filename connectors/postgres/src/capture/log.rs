@@ -187,11 +187,13 @@ impl Stream<'_> {
         self.send_now()?;
         let (capture, control) = (self.capture, &mut self.changes.control);
         let now: Lsn = row(control, "SELECT pg_current_wal_lsn()")?.parsed()?;
-        let look = Look::take(capture, control, self.catalog, &capture.output.progress(), oids)?;
+        let look = capture
+            .output
+            .with_progress(|progress| Look::take(capture, control, self.catalog, progress, oids))?;
         self.is_suspicious = !look.is_settled();
         if !self.is_suspicious {
+            self.changes.set_fingerprints(look.fingerprints());
             capture.output.advance(look.adopt(capture, self.catalog))?;
-            self.changes.set_tables(capture.output.progress().tables);
             self.looked.extend(oids.iter().map(|oid| (*oid, now)));
         }
         Ok(self.is_suspicious)

@@ -21,3 +21,8 @@ pub struct Settings {
     pub trusts_widening: bool,
     pub watch_interval: Duration,
 }
+
+/// Where the scan with this id is. Trying the `likely` place first keeps the work for thousands of tables linear.
+pub fn scan_position(scans: &[flott_cdc::Table], id: &str, likely: usize) -> Option<usize> {
+    (likely..scans.len()).take(1).chain(0..scans.len()).find(|at| scans[*at].id == id)
+}

@@ -119,6 +119,11 @@ impl flott_cdc::Progress for Progress {
         })
     }
 
+    fn forget(&mut self, scan: &str) {
+        self.tables.retain(|table| table.scan != scan);
+        self.digests.retain(|digest| digest.scan != scan);
+    }
+
     fn cut(&self) -> Cut {
         match self.position.sent {
             (_, 1..) => Cut::Partial,

@@ -11,7 +11,7 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use super::catalog::{Catalog, row};
 use super::chunks::Chunks;
-use super::options::{Capture, Settings};
+use super::options::{Capture, Settings, scan_position};
 use super::progress::{Captured, Digest, Lsn, Position, Progress, Slot};
 use super::publication::{self, Publication, TEMPORARY};
 use super::slot::{self, FoundSlot, START_ANEW};
@@ -175,7 +175,9 @@ impl<'a> Session<'a> {
         let replication = self.prepare(&mut control, &catalog, &setup)?;
         self.advise(&mut control, &catalog)?;
         snapshot::read(self, &mut control, &catalog)?;
-        let oids = Vec::from_iter(catalog.tables.keys().copied());
+        // A pipeline only hears of suspicions, and gets them from the log's first look.
+        let oids =
+            Vec::from_iter(catalog.tables.keys().copied().filter(|_| capture.tables[0].follower.is_none()));
         let look = Look::take(capture, &mut control, &catalog, &capture.output.progress(), &oids)?;
         if !look.is_settled() {
             look.verify(capture, &catalog, &mut control, replication, self.connect()?)?;
@@ -283,8 +285,9 @@ impl<'a> Session<'a> {
         if is_followed && self.settings.may_publish && self.settings.publication.is_none() {
             publication.prune(control, catalog)?;
         }
-        let fingerprints =
-            fingerprint::read(control, &Vec::from_iter(catalog.tables.keys().copied()), &publication.name)?;
+        let unknown =
+            Vec::from_iter(tables.iter().filter(|table| table.fingerprint.is_none()).map(|table| table.oid));
+        let fingerprints = fingerprint::read(control, &unknown, &publication.name)?;
         for table in tables.iter_mut().filter(|table| table.fingerprint.is_none()) {
             let scan = capture.tables.iter().find(|scan| scan.id == table.scan);
             table.fingerprint =
@@ -401,8 +404,8 @@ impl<'a> Session<'a> {
     fn tables(&mut self, catalog: &Catalog, progress: &Progress, is_repeated: bool) -> Result<Vec<Captured>> {
         let (scans, mut tables) = (&self.capture.tables, Vec::new());
         let mut new: BTreeSet<_> = catalog.matches.iter().copied().collect();
-        for known in &progress.tables {
-            let Some(at) = scans.iter().position(|scan| scan.id == known.scan) else { continue };
+        for (likely, known) in progress.tables.iter().enumerate() {
+            let Some(at) = scan_position(scans, &known.scan, likely) else { continue };
             let is_unread = known.chunks.as_ref().is_some_and(|chunks| !chunks.is_read());
             let found = new.remove(&(at, known.oid)).then(|| &catalog.tables[&known.oid]);
             if found.is_some() && known.is_left_out() {

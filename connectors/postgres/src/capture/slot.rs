@@ -14,6 +14,10 @@ use crate::client::{Connection, Settings, quote_literal, quote_name};
 /// The remedy where changes are lost. A new snapshot cannot tell which rows were deleted meanwhile.
 pub const START_ANEW: &str =
     "empty the job's sinks, drop its slot, and start it without its state to read all rows again";
+const RESTORE_LATEST: &str = "restore the latest";
+const RIGHT_SERVER: &str = "connect to the right server";
+/// Where an error offers one of these, a new snapshot could be of another server, or miss rows that the sinks have.
+pub const BETTER_REMEDIES: [&str; 2] = [RESTORE_LATEST, RIGHT_SERVER];
 
 /// A slot as the server has it. Names of slots need no quoting.
 pub struct FoundSlot {
@@ -112,7 +116,7 @@ impl FoundSlot {
             confirmed => Err(Error::configuration(format!("the slot '{name}' is at {confirmed}, but the job needs the changes from \
                  {from}: its checkpoint or savepoint is not the latest, or the slot was made anew or read by another job"))
                 .about(flott_cdc::LOST_LOG)
-                .with_remedy(format!("restore the latest, or {START_ANEW}"))),
+                .with_remedy(format!("{RESTORE_LATEST}, or {START_ANEW}"))),
         }
     }
 
@@ -194,9 +198,8 @@ pub fn identify(replication: &mut Connection) -> Result<(String, u32, Lsn)> {
 pub fn check_history(replication: &mut Connection, slot: &Slot, progress: &Progress) -> Result<u32> {
     let (system, timeline, end) = identify(replication)?;
     let server = replication.server().to_string();
-    let refuse = |why: String| {
-        Err(Error::configuration(format!("{server} {why}; connect to the right server, or {START_ANEW}")))
-    };
+    let refuse =
+        |why: String| Err(Error::configuration(format!("{server} {why}; {RIGHT_SERVER}, or {START_ANEW}")));
     if system != slot.system {
         return refuse(format!("has the system id {system}, but the job has read from {}", slot.system));
     }

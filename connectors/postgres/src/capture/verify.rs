@@ -16,7 +16,7 @@ use super::changes::Changes;
 use super::chunks::Chunks;
 use super::fingerprint::{self, Kind, Suspicion};
 use super::layout::Columns;
-use super::options::{Capture, Settings};
+use super::options::{Capture, Settings, scan_position};
 use super::pgoutput::{self, Message, Parser};
 use super::progress::{Captured, Fingerprint, Lsn, Progress, Slot, Visibility};
 use super::slot::{self, START_ANEW};
@@ -60,12 +60,13 @@ impl Look {
         let all = fingerprint::read(control, oids, &slot.publication)?;
         for (position, table) in progress.tables.iter().enumerate().filter(|(_, table)| !table.is_left_out())
         {
-            let scan = capture.tables.iter().position(|scan| scan.id == table.scan);
-            let (Some(at), Some(now)) = (scan, all.get(&table.oid)) else { continue };
+            let Some(now) = all.get(&table.oid) else { continue };
+            let Some(at) = scan_position(&capture.tables, &table.scan, position) else { continue };
             let (scan, before) = (&capture.tables[at], table.fingerprint.as_ref());
             // The job keeps the rows of tables that it no longer reads.
             let is_read = |other: &Captured| !other.is_left_out() && catalog.tables.contains_key(&other.oid);
-            let can_compare = !slot.is_temporary
+            let can_compare = scan.follower.is_none()
+                && !slot.is_temporary
                 && progress.digests.get(at).is_some_and(|digest| digest.sum.is_some())
                 && progress.tables.iter().filter(|other| other.scan == table.scan).all(is_read);
             if let Some(before) = before {
@@ -127,6 +128,11 @@ impl Look {
             return Err(refusal(table, &cause, "which the log does not show", kind == Kind::LostRows));
         }
         Ok(())
+    }
+
+    /// By the position of each table in the progress.
+    pub fn fingerprints(&self) -> &[(usize, Fingerprint)] {
+        &self.fingerprints
     }
 
     /// Whether the job can go on with the log.

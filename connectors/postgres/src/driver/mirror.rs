@@ -66,6 +66,10 @@ impl Dialect for Postgres {
         Traits { dialect: "postgresql", ..Traits::default() }
     }
 
+    fn appends_faster(&self) -> bool {
+        true
+    }
+
     fn name(&self, url: &Url, name: &TableName, is_routed: bool) -> Result<(TableName, String)> {
         let own = Some(name.schema.clone()).filter(|schema| !schema.is_empty());
         let schema = if is_routed { own.or(default_schema(url)) } else { default_schema(url).or(own) };

@@ -14,15 +14,23 @@ pub struct Session {
     pub zone: ZoneId,
     /// The parameters of the last statement, kept for their capacity.
     pub buffers: Vec<String>,
-    /// Of the one table that a session appends to, once it is known.
-    pub takes_copy: Option<bool>,
+    /// For the table that the session has last appended to: its schema, its name, and whether it takes `COPY`.
+    pub takes_copy: Option<(String, String, bool)>,
     /// The type modifiers that written columns first had, by the query that describes them.
     pub modifiers: HashMap<String, Vec<i32>>,
+    pub trusts_columns: bool,
 }
 
 impl Session {
     pub fn new(connection: Connection, zone: ZoneId) -> Self {
-        Session { connection, zone, buffers: Vec::new(), takes_copy: None, modifiers: HashMap::new() }
+        Session {
+            connection,
+            zone,
+            buffers: Vec::new(),
+            takes_copy: None,
+            modifiers: HashMap::new(),
+            trusts_columns: false,
+        }
     }
 }
 
@@ -73,9 +81,11 @@ impl flott_jdbc::Connection for Session {
     }
 
     fn append(&mut self, table: &Relation, fields: &[Field], rows: Values<'_>) -> Result<()> {
+        let known =
+            self.takes_copy.take().filter(|(schema, name, _)| (schema, name) == (&table.schema, &table.name));
         let takes_copy =
-            self.takes_copy.map_or_else(|| tables::takes_copy(&mut self.connection, table), Ok)?;
-        self.takes_copy = Some(takes_copy);
+            known.map_or_else(|| tables::takes_copy(&mut self.connection, table), |known| Ok(known.2))?;
+        self.takes_copy = Some((table.schema.clone(), table.name.clone(), takes_copy));
         self.check_types(table, fields)?;
         if takes_copy { self.copy(table, fields, rows) } else { self.insert(table, fields, rows, "") }
     }
@@ -88,6 +98,10 @@ impl flott_jdbc::Connection for Session {
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {
         self.check_types(table, key)?;
         self.remove(table, key, keys)
+    }
+
+    fn trust_columns(&mut self) {
+        self.trusts_columns = true;
     }
 
     fn constraints(&mut self, table: &Relation) -> Result<Constraints> {

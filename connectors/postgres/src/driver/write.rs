@@ -18,6 +18,9 @@ impl Session {
     /// Values are sent as the types that the columns had, which may lose digits of the new ones. The description locks the
     /// table against an `ALTER` until the transaction ends.
     pub fn check_types(&mut self, table: &Relation, fields: &[Field]) -> Result<()> {
+        if self.trusts_columns {
+            return Ok(());
+        }
         let names = Vec::from_iter(fields.iter().map(|field| quote_name(&field.column.name)));
         let sql = format!("SELECT {} FROM {}", names.join(", "), quoted(table));
         let found = self.connection.describe(&sql)?;

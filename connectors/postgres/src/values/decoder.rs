@@ -32,7 +32,14 @@ impl Decoder {
     /// The expression whose binary form [`selected`](Self::selected) reads. `table` is an alias with its dot, or empty.
     pub fn select(&self, table: &str, column: &str) -> String {
         let column = format!("{table}{}", quote_name(column));
-        if self.has_binary { column } else { text_form(&column) }
+        match self.kind {
+            _ if self.has_binary => column,
+            // Their cast gives the same text, and costs the server less.
+            Kind::Numeric | Kind::Date | Kind::Timestamp | Kind::TimestampTz => {
+                format!("{column}::pg_catalog.text")
+            }
+            _ => text_form(&column),
+        }
     }
 
     #[inline]

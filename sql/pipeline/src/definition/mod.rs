@@ -37,7 +37,7 @@ pub struct Pipeline {
     pub name: String,
     pub(crate) upstream: Arc<dyn Upstream>,
     pub(crate) sink: Sink,
-    tables: Patterns,
+    pub(crate) tables: Patterns,
     excluded: Option<Patterns>,
     /// Where `tables` is.
     pub(crate) tables_place: String,

@@ -13,7 +13,8 @@ const SEPARATOR: char = '\0';
 
 #[derive(Clone, Debug)]
 pub struct Patterns {
-    all: Vec<Regex>,
+    /// Each with its text.
+    all: Vec<(Regex, String)>,
     /// The first parts of those that have three.
     pub databases: Vec<String>,
 }
@@ -59,6 +60,7 @@ impl Patterns {
                 return Err(wrong("has a part that matches nothing")
                     .with_remedy("write `\\.*` for any name, as in `shop.\\.*`"));
             }
+            let written = Vec::from_iter(parts.iter().map(|part| part.replace(".*", "\\.*"))).join(".");
             match parts.len() {
                 1 => parts.insert(0, ".*".into()),
                 2 => {}
@@ -75,7 +77,7 @@ impl Patterns {
             };
             let whole = format!("^{}{SEPARATOR}{}$", part(&parts[0]), part(&parts[1]));
             let regex = RegexBuilder::new(&whole).case_insensitive(true).dot_matches_new_line(true).build();
-            patterns.all.push(regex.map_err(|_| wrong("is too large, or no regular expression"))?);
+            patterns.all.push((regex.map_err(|_| wrong("is too large, or no regular expression"))?, written));
         }
         Ok(patterns)
     }
@@ -87,7 +89,18 @@ impl Patterns {
     /// Looks at the groups of the first pattern that matches.
     pub fn with_groups<T>(&self, name: &TableName, look: impl FnOnce(&Captures<'_>) -> T) -> Option<T> {
         let id = format!("{}{SEPARATOR}{}", name.schema, name.table);
-        self.all.iter().find_map(|regex| regex.captures(&id)).map(|groups| look(&groups))
+        self.all.iter().find_map(|(regex, _)| regex.captures(&id)).map(|groups| look(&groups))
+    }
+
+    /// Those that match none of the tables.
+    pub fn idle(&self, names: &[&TableName]) -> Vec<&str> {
+        let ids =
+            Vec::from_iter(names.iter().map(|name| format!("{}{SEPARATOR}{}", name.schema, name.table)));
+        self.all
+            .iter()
+            .filter(|(regex, _)| !ids.iter().any(|id| regex.is_match(id)))
+            .map(|(_, text)| &**text)
+            .collect()
     }
 }
 

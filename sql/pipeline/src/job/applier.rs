@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use flott_cdc::follow::Inspector;
 use flott_connector_base::columns::size_bytes;
 use flott_connector_base::mirror::{Mirror, MirrorClient, Origin};
 use flott_connector_base::write::is_delete;
-use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::{Error, Result};
+use flott_types::Column;
 use flott_types::held::Net;
 
 use super::tables::{Link, Tables};
@@ -19,6 +21,10 @@ const GATHERED_BYTES_MAX: usize = 32 << 20;
 /// What a column of a batch takes besides its values.
 const COLUMN_BYTES: usize = 200;
 const GATHERED_ROWS_MAX: usize = 500_000;
+/// A target with transactions gets a step of a backlog once it has so many rows, in all and for each table.
+const STEP_ROWS: usize = 16_000;
+const STEP_ROWS_OF_TABLE: usize = 250;
+const FETCHED_KEYS_MAX: usize = 1000;
 /// Changes wait for half as long as the last write took, so a backlog is written in ever larger steps.
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
 
@@ -62,7 +68,10 @@ impl Applier {
     }
 
     pub fn is_full(&self) -> bool {
-        self.size.0 >= GATHERED_ROWS_MAX || self.size.1 >= GATHERED_BYTES_MAX
+        // The capture reads on only during a short write.
+        let is_worth_writing = self.mirror.traits().has_transactions
+            && self.size.0 >= STEP_ROWS.max(STEP_ROWS_OF_TABLE * self.gathered.len());
+        is_worth_writing || self.size.0 >= GATHERED_ROWS_MAX || self.size.1 >= GATHERED_BYTES_MAX
     }
 
     pub fn gather(&mut self, tables: &Tables, at: usize, rows: ChangeBatch) {
@@ -79,16 +88,24 @@ impl Applier {
     }
 
     /// Returns the number of rows.
-    pub fn write(&mut self, tables: &mut Tables) -> std::result::Result<u64, Failure> {
+    pub fn write(
+        &mut self,
+        tables: &mut Tables,
+        source: &dyn Inspector,
+    ) -> std::result::Result<u64, Failure> {
         let (began, rows) = (Instant::now(), std::mem::take(&mut self.size).0);
         let works = Vec::from_iter(tables.works().map(|(target, work)| (target, work.clone())));
+        let mut shards = vec![0; tables.targets.len()];
+        tables.links.iter().for_each(|link| shards[link.target] += 1);
         for (target, links) in std::mem::take(&mut self.gathered) {
             let layout = tables.targets[target].layout.clone();
             let mut write = || {
                 let each = links.iter().map(|(at, batches)| changes(tables, &tables.links[*at], batches));
-                for rows in ordered(each.collect::<Result<_>>()?, tables.is_stream)?
-                    .iter()
-                    .filter(|rows| !rows.is_empty())
+                let each = each.collect::<Result<Vec<_>>>()?;
+                let changed = Vec::from_iter(links.keys().copied().zip(&each).filter(|_| shards[target] > 1));
+                let survivors = survivors(tables, target, &changed, source)?;
+                for rows in
+                    ordered(each, tables.is_stream)?.iter().chain(&survivors).filter(|rows| !rows.is_empty())
                 {
                     for (_, work) in works.iter().filter(|(own, _)| *own == target) {
                         work.touch(&hashes(rows, &layout.key)?);
@@ -144,4 +161,42 @@ fn ordered(shards: Vec<ChangeBatch>, is_stream: bool) -> Result<Vec<ChangeBatch>
             .map(move |rows| retained(rows.clone(), |row| is_delete(rows.kinds().get(row)) == deletes))
     };
     part(true).chain(part(false)).collect()
+}
+
+/// The rows that other shards have for the keys which the `changed` ones have deleted. They are at least as new as the log.
+fn survivors(
+    tables: &Tables,
+    target: usize,
+    changed: &[(usize, &ChangeBatch)],
+    source: &dyn Inspector,
+) -> Result<Vec<ChangeBatch>> {
+    let (mut deletes, mut found) = (Vec::new(), Vec::new());
+    for (at, rows) in changed {
+        let rows = retained((*rows).clone(), |row| rows.kinds().get(row) == RowKind::Delete)?;
+        deletes.extend((!rows.is_empty()).then_some((*at, rows)));
+    }
+    let shards = tables.links.iter().enumerate().take_while(|_| !deletes.is_empty());
+    for (own, Link { conversion, .. }) in
+        shards.filter(|(_, link)| link.target == target && !tables.skips(link))
+    {
+        let is_rival =
+            |at: usize| at != own && tables.links[at].conversion.key_constants == conversion.key_constants;
+        let (key, layout) = (&conversion.key_columns, &conversion.layout);
+        let of_rivals =
+            Vec::from_iter(deletes.iter().filter(|(at, _)| is_rival(*at)).map(|(_, rows)| rows.clone()));
+        if of_rivals.is_empty() {
+            continue;
+        }
+        let rows = Net::default().last_rows(&ChangeBatch::concat(&of_rivals)?, &layout.key)?;
+        let columns =
+            Vec::from_iter(key.iter().map(|(at, name)| Column::new(name, layout.columns[*at].ty.clone())));
+        let keys =
+            ChangeBatch::new(rows.len(), key.iter().map(|(at, _)| rows.columns()[*at].clone()).collect())?;
+        for first in (0..keys.len()).step_by(FETCHED_KEYS_MAX) {
+            let some = keys.slice(first, FETCHED_KEYS_MAX.min(keys.len() - first));
+            let rows = source.fetch(&conversion.source.name, &conversion.columns, &columns, &some)?;
+            found.push(Net::default().last_rows(&conversion.apply(&rows, Filtered::Dropped)?, &layout.key)?);
+        }
+    }
+    Ok(found)
 }

@@ -201,8 +201,8 @@ impl Reader {
         }
     }
 
-    fn query(&self, source: &Conversion) -> Result<QuerySource> {
-        self.pool.upstream.query(&source.source.name, &source.columns)
+    fn query(&mut self, work: &Work, source: &Conversion) -> Result<QuerySource> {
+        self.ask(work, |own| own.query(&source.source.name, &source.columns))
     }
 
     /// A login costs more than reading a small table, so the connection is kept.
@@ -223,7 +223,7 @@ impl Reader {
         }
         let (source, known) = (&work.sources[0], lock(&work.outcome).parts.clone());
         let (query, count) =
-            (self.query(source)?, (source.rows / PART_ROWS).clamp(self.pool.threads as u64, PARTS_MAX));
+            (self.query(work, source)?, (source.rows / PART_ROWS).clamp(self.pool.threads as u64, PARTS_MAX));
         let parts =
             known.map_or_else(|| Retry::default().run(&work.stop, || query.query.parts(count as u32)), Ok)?;
         let count = parts.len();
@@ -240,7 +240,7 @@ impl Reader {
     fn read(&mut self, work: &Work, at: usize) -> Result<()> {
         let (source, rows_max) = (&*work.sources[0], self.pool.mirror.traits().snapshot_rows);
         let (query, part) =
-            (self.query(source)?, lock(&work.outcome).parts.as_ref().map(|parts| parts[at].clone()));
+            (self.query(work, source)?, lock(&work.outcome).parts.as_ref().map(|parts| parts[at].clone()));
         let (mut chunk, mut rows, mut bytes) = (Vec::new(), 0, 0);
         let mut flush = |chunk: &mut Vec<ChangeBatch>, rest: Part| {
             let mut rows =
@@ -302,7 +302,7 @@ impl Reader {
         for pass in 0..passes {
             let mut present = Vec::new();
             for source in &work.sources {
-                self.query(source)?.load(&mut |rows| {
+                self.query(work, source)?.load(&mut |rows| {
                     let own = hashes(&source.apply(&rows, Filtered::Dropped)?, &layout.key)?;
                     present.extend(own.into_iter().filter(|key| key % passes == pass));
                     work.stop.check()

@@ -53,10 +53,7 @@ impl Session<'_> {
     /// Handles what the capture has reported. Returns whether that has started it anew.
     pub(super) fn hear(&mut self) -> Result<bool> {
         let events = self.log.as_ref().map(|log| log.take_events()).unwrap_or_default();
-        let is_news = |(at, event): &(usize, Event)| match event {
-            Event::Columns(logged) => !drift::fits(&self.tables.links[*at].state.source, logged, &[]),
-            event => matches!(event, Event::ColumnDropped(_) | Event::Rewritten(_) | Event::Doubt(_)),
-        };
+        let is_news = |(_, event): &(usize, Event)| !matches!(event, Event::Emptied(_) | Event::Ddl);
         let named = Vec::from_iter(
             events.iter().map(|(at, event)| (link_name(&self.tables.links[*at].state), event)),
         );
@@ -78,6 +75,7 @@ impl Session<'_> {
     fn judge(&mut self, at: usize, event: &Event) -> Result<()> {
         let (policy, LinkState { source, tolerated, .. }) =
             (&self.task.pipeline.policy, &self.tables.links[at].state);
+        let has_ids = source.id != 0;
         let (cause, may_lack_rows) = match event {
             Event::Columns(logged) if !drift::fits(source, logged, tolerated) => {
                 ("the log has rows with other columns".into(), false)
@@ -98,8 +96,12 @@ impl Session<'_> {
             Event::Emptied(cause) => {
                 // The rows that the target had before go with the table's.
                 let target = self.tables.links[at].target;
-                self.tables.targets[target].state.keeps_rows &=
-                    self.tables.links.iter().filter(|link| link.target == target).count() > 1;
+                if self.tables.links.iter().filter(|link| link.target == target).count() > 1 {
+                    self.reread(at, cause.clone(), true);
+                    self.tables.reread_rivals(target);
+                } else {
+                    self.tables.targets[target].state.keeps_rows = false;
+                }
                 (cause.clone(), true)
             }
             Event::Doubt(cause) => (cause.clone(), true),
@@ -107,7 +109,7 @@ impl Session<'_> {
             _ => return Ok(()),
         };
         // Without ids, the catalog does not tell whether a new column has values.
-        self.tables.links[at].state.may_lack_columns = source.id == 0;
+        self.tables.links[at].state.may_lack_columns = !has_ids;
         self.reread(at, cause, may_lack_rows);
         Ok(())
     }
@@ -563,6 +565,7 @@ impl Session<'_> {
                 let own = &mut self.tables.targets[at];
                 own.pause();
                 own.state.must_sweep |= !own.state.keeps_rows;
+                self.tables.reread_rivals(at);
             }
             Some(at) => self.keep_rows(at, name, "it was dropped"),
             None if drops

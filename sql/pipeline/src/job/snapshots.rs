@@ -136,11 +136,7 @@ impl Session<'_> {
         self.requests.retain(|(path, serial)| {
             *serial > completed || std::fs::remove_file(path).is_err() && path.exists()
         });
-        let files = settings.requests.iter().flat_map(std::fs::read_dir).flatten().flatten();
-        for path in files
-            .filter(|file| !file.file_name().as_encoded_bytes().starts_with(b"."))
-            .map(|file| file.path())
-        {
+        for path in flott_cdc::request_files(self.task.requests.as_deref()) {
             if self.requests.iter().all(|(known, _)| *known != path) {
                 self.resync(
                     &std::fs::read_to_string(&path).map_err(|error| Error::io(path.display(), error))?,

@@ -27,6 +27,9 @@ use crate::definition::{Pipeline, READERS_MAX};
 
 /// How often the task gets the state, and the longest sleep.
 const TICK: Duration = Duration::from_millis(100);
+/// The state of many tables is copied less often, in this part of the time.
+const STATE_TIME_SHARE: u32 = 200;
+const STATE_PAUSE_MAX: Duration = Duration::from_millis(400);
 const BOARD_INTERVAL: Duration = Duration::from_millis(500);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(5);
 /// A session that has lasted this long was no failed retry.
@@ -46,6 +49,8 @@ pub enum Item {
 pub struct Task {
     pub pipeline: Arc<Pipeline>,
     pub settings: Settings,
+    /// Where `flott resync` leaves its requests.
+    pub requests: Option<PathBuf>,
     pub reader: follow::Reader,
     pub feeder: Feeder<Item>,
     pub completed: Arc<Mutex<Option<Head>>>,
@@ -67,7 +72,9 @@ pub fn run(task: &Task, mut state: Arc<State>) -> Result<()> {
             }
             match ended {
                 Ok(()) => return task.feeder.send(Item::Ended),
-                Err(error) => backoff.wait(error, task.feeder.stop()).map_err(with_own_remedy)?,
+                Err(error) => backoff
+                    .wait(error, task.feeder.stop())
+                    .map_err(|error| with_own_remedy(error, &task.pipeline))?,
             }
         }
     };
@@ -86,11 +93,18 @@ pub fn run(task: &Task, mut state: Arc<State>) -> Result<()> {
 }
 
 /// The connectors advise options of SQL tables, which a pipeline lacks.
-fn with_own_remedy(error: Error) -> Error {
+fn with_own_remedy(error: Error, pipeline: &Pipeline) -> Error {
     let Some(remedy) = error.remedy().filter(|remedy| remedy.contains("dead-letter")) else { return error };
-    Error::new(error.kind(), error.to_string().replace(&format!("; {remedy}"), "")).with_remedy(
-        "correct the value, leave its column out with a projection, or add the table to 'tables.exclude'",
-    )
+    let is_zero_date = pipeline.upstream.dialect() == "mysql"
+        && ["DATE", "TIMESTAMP"].iter().any(|ty| error.message().contains(ty));
+    let other = if is_zero_date {
+        "; to copy zero dates as NULL, give the source 'jdbc.properties.zeroDateTimeBehavior: CONVERT_TO_NULL'"
+    } else {
+        ""
+    };
+    Error::new(error.kind(), error.to_string().replace(&format!("; {remedy}"), "")).with_remedy(format!(
+        "correct the value, leave its column out with a projection, or add the table to 'tables.exclude'{other}"
+    ))
 }
 
 struct Unpark(Thread);
@@ -248,7 +262,7 @@ impl<'a> Session<'a> {
     /// Returns false if the target has refused a row. The capture has then started anew, without that table.
     fn write(&mut self) -> Result<bool> {
         await_lease(self.task.feeder.stop())?;
-        let Failure(links, error) = match self.applier.write(&mut self.tables) {
+        let Failure(links, error) = match self.applier.write(&mut self.tables, &*self.inspector) {
             Ok(rows) => {
                 self.rows += rows;
                 return Ok(true);
@@ -318,9 +332,11 @@ impl<'a> Session<'a> {
         self.take_completed()?;
         self.advance_snapshots()?;
         if self.next_state <= Instant::now() {
+            let began = Instant::now();
             self.note_progress()?;
             self.take_requests()?;
             self.publish()?;
+            self.next_state += (began.elapsed() * STATE_TIME_SHARE).saturating_sub(TICK).min(STATE_PAUSE_MAX);
         }
         let is_read = self.tables.links.iter().all(|link| link.state.phase == Phase::Following);
         Ok(!self.task.pipeline.is_endless()
@@ -396,7 +412,7 @@ impl<'a> Session<'a> {
         if error.subject() == Some(LOST_LOG) {
             let cause = error.message().split(';').next().unwrap_or_default();
             notices::say(&format!("{cause}; the job reads all tables again"));
-            self.inspector.forget(&self.progress)?;
+            self.task.pipeline.upstream.release(&self.progress)?;
             (self.progress, self.first_serial, self.completed) =
                 (Arc::default(), self.state.head.serial + 1, None);
             self.applier.floor = 0;

@@ -114,6 +114,20 @@ impl Tables {
         self.targets[link.target].pause();
     }
 
+    /// A shard has lost rows without events. Those that share its keys may have other values for them.
+    pub fn reread_rivals(&mut self, target: usize) {
+        for at in 0..self.links.len() {
+            let link = &self.links[at];
+            if link.target == target
+                && link.conversion.key_constants.is_empty()
+                && !self.is_stream
+                && !link.is_waiting()
+            {
+                self.reread(at, false);
+            }
+        }
+    }
+
     /// The snapshots and sweeps that run, each with its target.
     pub fn works(&self) -> impl Iterator<Item = (usize, &Arc<Work>)> {
         let sweeps =

@@ -25,6 +25,10 @@ pub struct Conversion {
     pub layout: Arc<Layout>,
     /// The layout's columns whose values differ each time that they are computed.
     pub volatile: Vec<usize>,
+    /// The parts of the key that are constant, such as `_shard`. Shards in which they are equal may have the same key.
+    pub key_constants: Vec<Expr>,
+    /// The other parts: where the layout has each, and its name in the source.
+    pub key_columns: Vec<(usize, String)>,
     /// Gives the layout's columns, and then whether the row passes the filter.
     program: Program,
     has_filter: bool,
@@ -90,6 +94,20 @@ impl Conversion {
             );
         }
         let volatile = (0..outputs.len()).filter(|at| !outputs[*at].is_deterministic()).collect();
+        let (mut key_constants, mut key_columns) = (Vec::new(), Vec::new());
+        for at in &layout.key {
+            match shape
+                .columns
+                .iter()
+                .find(|(field, _)| field.name == layout.columns[*at].name)
+                .map(|(_, expr)| expr)
+            {
+                Some(&Expr { kind: ExprKind::Column(own), .. }) => {
+                    key_columns.push((*at, columns[own].name.clone()))
+                }
+                constant => key_constants.extend(constant.cloned()),
+            }
+        }
         outputs.extend(shape.filter.clone());
         Ok(Conversion {
             program: Program::new(None, &outputs, zone)?
@@ -100,6 +118,8 @@ impl Conversion {
             source_key: shape.source_key.clone(),
             layout,
             volatile,
+            key_constants,
+            key_columns,
             has_filter: shape.filter.is_some(),
         })
     }

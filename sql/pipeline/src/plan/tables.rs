@@ -34,7 +34,8 @@ pub struct Wanted {
     pub key: Vec<String>,
     pub partition_keys: Vec<String>,
     pub options: BTreeMap<String, String>,
-    /// The dates, times and decimals that can pass as their server's text, which also spells `infinity` and `NaN`.
+    /// The dates, times and decimals that can pass as their server's text, which also spells `infinity`, `NaN`
+    /// and zero dates.
     pub verbatim: Vec<String>,
 }
 
@@ -205,9 +206,14 @@ fn wanted(
             .with_remedy("add it to 'primary-keys'"));
     }
     let is_verbatim = |field: &&Field| {
-        let has_more_values =
-            matches!(field.ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_) | Type::Decimal(..));
-        has_more_values && shape.is_plain && dialect == "postgresql" && !field.native.is_empty()
+        let has_more_values = match field.ty {
+            Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_) => {
+                dialect == "postgresql" || !shape.key.contains(&field.name)
+            }
+            Type::Decimal(..) => dialect == "postgresql",
+            _ => false,
+        };
+        has_more_values && shape.is_plain && !field.native.is_empty()
     };
     Ok(Wanted {
         name,

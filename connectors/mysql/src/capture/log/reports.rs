@@ -33,6 +33,7 @@ impl Log<'_> {
             }
             Statement::Rename(pairs) => pairs.iter().for_each(|(_, to)| replaced(to)),
             Statement::Alter(name, alterations) => {
+                self.report(name, Event::Altered);
                 let layout = self.outbox.progress.layout(name).map(|layout| &**layout);
                 let is_lenient = is_lenient || alterations.contains(&Alteration::IgnoresErrors);
                 for alteration in alterations {

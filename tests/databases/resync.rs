@@ -1,0 +1,186 @@
+//! `'scan.keep-rows'`: a new snapshot mends a SQL job's state and sinks.
+
+use super::pipelines::Group;
+use crate::cluster_support::Cluster;
+use crate::process::{flott, run};
+use crate::servers::database::{Database, Product};
+use crate::servers::sql::{Script, eventually, run_sql};
+
+const KEEPS: &str = ", 'scan.keep-rows' = 'true'";
+
+/// `t` has 9,000 rows, and `u` has one. `totals` and `copy` follow `t`, and `other` follows `u`.
+fn create(db: &Database) {
+    let rows = Vec::from_iter((0..9000).map(|id| format!("({id}, {id}.25, 'row {id}')"))).join(", ");
+    for name in ["t", "copy", "u", "other"] {
+        db.run(&format!("CREATE TABLE {name} (id INT PRIMARY KEY, n DECIMAL(10, 2), s VARCHAR(40))"));
+    }
+    db.run("CREATE TABLE totals (part INT PRIMARY KEY, n BIGINT, total DECIMAL(38, 2))");
+    db.run(&format!("INSERT INTO t VALUES {rows}; INSERT INTO u VALUES (1, 1, NULL)"));
+    if db.product == Product::Postgres {
+        db.run("ALTER TABLE t REPLICA IDENTITY FULL; ALTER TABLE u REPLICA IDENTITY FULL");
+    }
+}
+
+/// With more options for `t`, and for `u`.
+fn job(db: &Database, of_t: &str, of_u: &str) -> String {
+    let columns = "(id INT, n DECIMAL(10, 2), s STRING, PRIMARY KEY (id) NOT ENFORCED)";
+    format!(
+        "CREATE TABLE t {columns} WITH ({}{of_t}); CREATE TABLE u {columns} WITH ({}{of_u});
+         CREATE TABLE `copy` {columns} WITH ({}); CREATE TABLE other {columns} WITH ({});
+         CREATE TABLE totals (part INT, n BIGINT, total DECIMAL(38, 2), PRIMARY KEY (part) NOT ENFORCED) WITH ({});
+         EXECUTE STATEMENT SET BEGIN
+         INSERT INTO totals SELECT MOD(id, 3), COUNT(*), SUM(n) FROM t GROUP BY MOD(id, 3);
+         INSERT INTO `copy` SELECT * FROM t; INSERT INTO other SELECT * FROM u; END;",
+        db.cdc("t"),
+        db.cdc("u"),
+        db.jdbc("copy"),
+        db.jdbc("other"),
+        db.jdbc("totals")
+    )
+}
+
+/// The sinks that differ from what the sources make.
+fn wrong(db: &Database) -> Vec<&'static str> {
+    let pairs = [
+        ("totals", "MOD(id, 3), COUNT(*), SUM(n) FROM t GROUP BY 1"),
+        ("copy", "id, n, s FROM t"),
+        ("other", "* FROM u"),
+    ];
+    let rows = |query: &str| db.rows(&format!("SELECT {query} ORDER BY 1"));
+    pairs
+        .into_iter()
+        .filter(|(sink, query)| rows(&format!("* FROM {sink}")) != rows(query))
+        .map(|pair| pair.0)
+        .collect()
+}
+
+#[track_caller]
+fn await_equal(script: &mut Script, db: &Database) {
+    script.eventually(|_| wrong(db), [""; 0]);
+}
+
+fn mends_a_lost_log(db: &Database, options: &str, lose: impl FnOnce()) {
+    create(db);
+    let mut script = Script::start(&job(db, options, options));
+    await_equal(&mut script, db);
+    script.wait_for_checkpoint();
+    script.kill();
+    db.run("DELETE FROM t WHERE MOD(id, 3) = 0 OR id > 8000; UPDATE t SET n = 0 WHERE id < 99; UPDATE u SET id = 2");
+    lose();
+    script.restore();
+    script.wait_for("again");
+    script.wait_for_checkpoint();
+    db.run("DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (-2, 7, NULL)");
+    script.restore();
+    await_equal(&mut script, db);
+    db.run("UPDATE t SET n = n + 1 WHERE id < 5");
+    await_equal(&mut script, db);
+}
+
+#[test]
+fn a_lost_slot_is_mended() {
+    for mode in ["all", "upsert"] {
+        let Some(db) = Product::Postgres.database() else { return };
+        let dropping = format!("SELECT pg_drop_replication_slot('{}')", db.name);
+        let options = format!("{KEEPS}, 'changelog-mode' = '{mode}'");
+        mends_a_lost_log(&db, &options, || eventually(|| db.try_rows(&dropping).is_ok(), true));
+    }
+}
+
+#[test]
+fn a_purged_binlog_is_mended() {
+    let Some(server) = Product::Mysql.own("") else { return };
+    let db = server.database();
+    let purge = || {
+        db.run("FLUSH BINARY LOGS");
+        let logs = db.rows("SHOW BINARY LOGS");
+        db.run(&format!("PURGE BINARY LOGS TO '{}'", logs.last().unwrap().split('|').next().unwrap()));
+        logs.len()
+    };
+    mends_a_lost_log(&db, KEEPS, || {
+        purge();
+        eventually(purge, 2);
+    });
+}
+
+#[test]
+fn a_truncation_is_followed_only_where_the_rows_are_kept() {
+    for product in [Product::Postgres, Product::Mysql] {
+        let Some(db) = product.database() else { return };
+        create(&db);
+        let mut script = Script::start(&job(&db, KEEPS, ""));
+        await_equal(&mut script, &db);
+        for change in
+            ["TRUNCATE t; INSERT INTO t VALUES (4, 1, 'new'), (-1, 2, ''); UPDATE u SET n = 5", "TRUNCATE t"]
+        {
+            db.run(change);
+            await_equal(&mut script, &db);
+        }
+        db.run("TRUNCATE u");
+        assert!(script.wait().stderr.contains("empty the job's sinks"));
+    }
+}
+
+#[test]
+fn rewritten_values_are_retracted_and_a_new_column_is_taken_on() {
+    let Some(db) = Product::Postgres.database() else { return };
+    create(&db);
+    let text = job(&db, &format!("{KEEPS}, 'heartbeat.interval.ms' = '200'"), KEEPS);
+    let mut script = Script::start(&text);
+    await_equal(&mut script, &db);
+    script.wait_for_checkpoint();
+    db.run("ALTER TABLE t ADD extra INT[] DEFAULT '{1,NULL}'");
+    let wider = text
+        .replacen("(id INT,", "(extra ARRAY<INT>, id INT,", 1)
+        .replace("SELECT * FROM t", "SELECT id, n, s FROM t");
+    script.restore_as(&wider);
+    db.run("DELETE FROM t WHERE id < 10; UPDATE t SET n = 1 WHERE id < 20");
+    await_equal(&mut script, &db);
+    db.run("ALTER TABLE t ALTER n TYPE DECIMAL(10, 2) USING n * 2");
+    await_equal(&mut script, &db);
+}
+
+#[test]
+fn the_command_mends_a_sink_on_a_cluster_and_with_a_state_folder() {
+    let (Some(db), Some(other)) = (Product::Postgres.database(), Product::Mysql.database()) else { return };
+    let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
+    let write = |db: &Database, settings: &str| {
+        create(db);
+        let text =
+            format!("SET 'execution.checkpointing.interval' = '200 ms'; {settings} {}", job(db, KEEPS, ""));
+        std::fs::write(folder.path().join("job.sql"), text).unwrap();
+    };
+    let mends = |db: &Database, resync: &dyn Fn()| {
+        eventually(|| wrong(db), [""; 0]);
+        db.run("DELETE FROM copy WHERE id = 5; UPDATE copy SET s = 'damaged' WHERE id = 6");
+        resync();
+        eventually(|| wrong(db), [""; 0]);
+    };
+    write(&db, "SET 'execution.checkpointing.dir' = 'checkpoints';");
+    let command = |words: &[&str]| run(cluster.flott(words).current_dir(&folder));
+    command(&["sql", "-m", &cluster.address, "-d", "-f", "job.sql"]).succeeded();
+    let id = cluster.jobs()[0]["jid"].as_str().unwrap().to_string();
+    mends(&db, &|| drop(command(&["resync", &id, "public.t"]).succeeded()));
+    assert!(command(&["tables", &id]).succeeded().contains("public.u"));
+    assert!(command(&["resync", &id, "u"]).stderr.contains("'scan.keep-rows'"));
+    assert!(command(&["resync", &id, "missing"]).stderr.contains("no table 'missing'"));
+    cluster.stop();
+
+    write(&other, "");
+    let _job = Group::spawn(flott(&["sql", "--state", "state", "-f", "job.sql"]).current_dir(&folder));
+    mends(&other, &|| drop(run(flott(&["resync", "state", "t"]).current_dir(&folder)).succeeded()));
+    eventually(|| folder.path().join("state/flott-state/resync").read_dir().unwrap().count(), 0);
+}
+
+#[test]
+fn rows_that_were_not_kept_or_cannot_be_are_refused() {
+    let Some(db) = Product::Postgres.database() else { return };
+    create(&db);
+    let mut script = Script::start(&job(&db, "", ""));
+    await_equal(&mut script, &db);
+    script.wait_for_checkpoint();
+    script.restore_as(&job(&db, KEEPS, ""));
+    assert!(script.wait().stderr.contains("the snapshot was taken without it"));
+    let ended = run_sql(&format!("CREATE TABLE t (id INT) WITH ({}{KEEPS}); SELECT * FROM t;", db.cdc("t")));
+    assert!(ended.stderr.contains("'scan.keep-rows' needs a PRIMARY KEY"), "{ended:?}");
+}
