@@ -1,6 +1,7 @@
 """Stream jobs in Python beside PyFlink and Bytewax. Usage: measure.py FLOTT [ROWS]
 
 The CPU time of all processes counts, less that of the same job on 1,000 rows. All must print the same results.
+PyFlink runs in its thread mode; its process mode is many times slower.
 """
 
 import contextlib
@@ -51,8 +52,8 @@ def main(flott: str, rows: int) -> None:
     path = {"PATH": f"{Path(python).parent}:{os.environ['PATH']}"}
     engines = {
         "Flott": ([flott, "run", program], ["-"], {}),
+        "a plain loop": ([sys.executable, str(JOBS / "loop.py")], [], {}),
         "Bytewax": ([sys.executable, str(JOBS / "wax.py")], [], {"PYTHONPATH": tool("python", "bytewax==0.21.1")}),
-        "PyFlink, process mode": ([python, program], ["process"], path),
         "PyFlink, thread mode": ([python, program], ["thread"], path),
     }
     print(f"first row: {statistics.median(first_row(flott) for _ in range(5)):.2f} s, median of 5")

@@ -178,7 +178,7 @@ class Connection:
 
     def _decorator(self, returns: str, name: str | None, declaration: str) -> Callable[[Function], Function]:
         if not isinstance(returns, str):
-            raise TypeError('udf needs the SQL type of the result, as in @udf("DOUBLE")')
+            raise TypeError('the decorator needs the SQL type of the result, as in @udf("DOUBLE")')
 
         def register(function: Function) -> Function:
             # The module's name is a part of the plan, which a savepoint holds.

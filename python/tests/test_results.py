@@ -254,10 +254,10 @@ def test_async_for_leaves_the_loop_free_and_cancels_its_job(con):
     async def both():
         idle = asyncio.ensure_future(read("SELECT n FROM ticks WHERE n IS NULL"))
         assert len(await read("SELECT n FROM ticks LIMIT 3")) == 3
-        while not con.jobs():
-            await asyncio.sleep(0.05)
         idle.cancel()
-        while con.jobs():
+        # A query's thread ends once it has cancelled its job.
+        while set(threading.enumerate()) - before:
             await asyncio.sleep(0.05)
 
+    before = set(threading.enumerate())
     asyncio.run(asyncio.wait_for(both(), 60))

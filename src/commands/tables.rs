@@ -110,7 +110,8 @@ impl Resync {
         let table = Some(self.table.clone());
         let path = format!("/jobs/{job}/resync?table={0}&filter={0}", encoded(&table));
         let mut answer: RowSample = client.post_json(&path, "{}").map_err(ClientError::into_error)?;
-        if answer.rows.is_empty() {
+        let is_named = |name: &String| *name == self.table || name.ends_with(&format!(".{}", self.table));
+        if !answer.rows.iter().any(|row| row.values.iter().take(2).flatten().any(is_named)) {
             return Err(Error::user(format!("job {job} captures no table '{}'", self.table))
                 .with_remedy("`flott tables` lists them"));
         }

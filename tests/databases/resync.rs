@@ -163,7 +163,7 @@ fn the_command_mends_a_sink_on_a_cluster_and_with_a_state_folder() {
     mends(&db, &|| drop(command(&["resync", &id, "public.t"]).succeeded()));
     assert!(command(&["tables", &id]).succeeded().contains("public.u"));
     assert!(command(&["resync", &id, "u"]).stderr.contains("'scan.keep-rows'"));
-    assert!(command(&["resync", &id, "missing"]).stderr.contains("no table 'missing'"));
+    assert!(command(&["resync", &id, "pub"]).stderr.contains("no table 'pub'"));
     cluster.stop();
 
     write(&other, "");
@@ -176,11 +176,54 @@ fn the_command_mends_a_sink_on_a_cluster_and_with_a_state_folder() {
 fn rows_that_were_not_kept_or_cannot_be_are_refused() {
     let Some(db) = Product::Postgres.database() else { return };
     create(&db);
-    let mut script = Script::start(&job(&db, "", ""));
+    let mut script = Script::start(&job(&db, KEEPS, ""));
     await_equal(&mut script, &db);
+    script.wait_for_checkpoint();
+    script.restore_as(&format!(
+        "SET 'execution.savepoint.ignore-unclaimed-state' = 'true'; {}",
+        job(&db, "", "")
+    ));
     script.wait_for_checkpoint();
     script.restore_as(&job(&db, KEEPS, ""));
     assert!(script.wait().stderr.contains("the snapshot was taken without it"));
     let ended = run_sql(&format!("CREATE TABLE t (id INT) WITH ({}{KEEPS}); SELECT * FROM t;", db.cdc("t")));
     assert!(ended.stderr.contains("'scan.keep-rows' needs a PRIMARY KEY"), "{ended:?}");
+}
+
+#[test]
+fn readers_see_a_resync_whole_and_a_unique_value_may_get_another_key() {
+    let Some(db) = Product::Postgres.database() else { return };
+    create(&db);
+    db.run("ALTER TABLE copy ADD UNIQUE (s)");
+    let slowly = format!("{KEEPS}, 'scan.incremental.snapshot.chunk.size' = '20'");
+    let mut script = Script::start(&format!(
+        "SET 'execution.checkpointing.interval' = '20 ms'; {}",
+        job(&db, &slowly, "")
+    ));
+    await_equal(&mut script, &db);
+    db.run("BEGIN; CREATE TEMP TABLE old AS TABLE t; TRUNCATE t; INSERT INTO t SELECT id + 9000, n, s FROM old; COMMIT");
+    let look = |_: &Script| {
+        assert_eq!(db.value("SELECT count(*) || ' ' || (SELECT sum(n) FROM totals) FROM copy"), "9000 9000");
+        db.value("SELECT min(id) FROM copy")
+    };
+    script.eventually(look, "9000");
+}
+
+#[test]
+fn many_tables_are_truncated_at_once() {
+    let Some(db) = Product::Postgres.database() else { return };
+    let (names, columns) = (["a", "b", "c", "d", "e", "f", "g"], "(id INT, PRIMARY KEY (id) NOT ENFORCED)");
+    db.run("CREATE TABLE o (id INT PRIMARY KEY, n BIGINT)");
+    let mut text =
+        format!("CREATE TABLE o (id INT, n BIGINT, PRIMARY KEY (id) NOT ENFORCED) WITH ({});", db.jdbc("o"));
+    for name in names {
+        db.run(&format!("CREATE TABLE {name} (id INT PRIMARY KEY); ALTER TABLE {name} REPLICA IDENTITY FULL; INSERT INTO {name} VALUES (1)"));
+        text += &format!("CREATE TABLE {name} {columns} WITH ({}{KEEPS});", db.cdc(name));
+    }
+    let all = names.map(|name| format!("SELECT id FROM {name}")).join(" UNION ALL ");
+    let mut script =
+        Script::start(&format!("{text} INSERT INTO o SELECT id, COUNT(*) FROM ({all}) GROUP BY id;"));
+    script.eventually(|_| db.rows("TABLE o"), ["1|7"]);
+    db.run(&format!("TRUNCATE {}; INSERT INTO g VALUES (2)", names.join(", ")));
+    script.eventually(|_| db.rows("TABLE o"), ["2|1"]);
 }

@@ -159,7 +159,7 @@ impl Kept {
         let refuse = |what: String| {
             Err(Error::configuration(format!("the table '{}' has 'scan.keep-rows', but {what}", table.name))
                 .with_code(ErrorCode::IncompatibleState)
-                .with_remedy("undo that change, remove the option, or start the job without its state"))
+                .with_remedy("undo that change, start the job without its state, or remove the option, with --allow-non-restored-state"))
         };
         let (mut head, mut rows) = (Head { key: key.clone(), ..Head::default() }, OrderedRows::default());
         if let Some(state) = &state {
@@ -211,6 +211,11 @@ impl Kept {
         }
     }
 
+    /// Whether rows of the last two snapshots may be mixed.
+    pub fn is_resyncing(&self) -> bool {
+        self.head.phase != Phase::Following
+    }
+
     pub fn is_sweeping(&self) -> bool {
         matches!(self.head.phase, Phase::Sweeping(_))
     }
@@ -235,14 +240,7 @@ impl Kept {
             }
             let (new, before): (Stored<'_>, _) = (take(&mut &encoded[..])?, rows.get(GROUP, &key)?);
             let old: Option<Stored<'_>> = before.as_deref().map(|mut bytes| take(&mut bytes)).transpose()?;
-            // Under a deferred constraint, another row may have taken the key already.
-            let is_other = |old: &Stored<'_>| {
-                !lacks_old_rows
-                    && old.1 == layout
-                    && old.2.get(..table.columns.len()) != new.2.get(..table.columns.len())
-            };
             match (batch.kinds().get(row), &old) {
-                (RowKind::Delete, Some(old)) if is_other(old) => continue,
                 (RowKind::Delete, Some(old)) => output.push(RowKind::Delete, old, places)?,
                 // A failed attempt may have written it to a sink.
                 (RowKind::Delete, None) if lacks_old_rows => output.push(RowKind::Delete, &new, places)?,

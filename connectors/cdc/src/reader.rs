@@ -1,5 +1,6 @@
 //! The source's task. It passes on what its threads have decoded, and starts them anew to read tables again.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -42,7 +43,8 @@ pub(crate) struct Reader<D: Database> {
     desk: Arc<Desk>,
     /// The files of requests that were taken, each with the checkpoints that have completed since.
     files: Vec<(PathBuf, u32)>,
-    unfinished_resyncs: u32,
+    /// For each table that was truncated, and for all together.
+    unfinished_resyncs: BTreeMap<Option<usize>, u32>,
 }
 
 struct Running<P> {
@@ -61,7 +63,7 @@ fn mark(tag: u32) -> Result<Tagged> {
 impl<D: Database> Reader<D> {
     pub fn new(source: CaptureSource<D>, ctx: &OperatorContext) -> Self {
         Reader {
-            desk: Desk::open(&source.tables),
+            desk: Desk::open(&source.tables, ctx.task.snapshots.last_commit_waits()),
             source,
             ctx: ctx.clone(),
             progress: None,
@@ -69,7 +71,7 @@ impl<D: Database> Reader<D> {
             has_met_barrier: Arc::default(),
             cut: Cut::Partial,
             files: Vec::new(),
-            unfinished_resyncs: 0,
+            unfinished_resyncs: BTreeMap::new(),
         }
     }
 
@@ -154,10 +156,11 @@ impl<D: Database> Reader<D> {
             Some(at) => all[at].keeps_rows,
             None => all.iter().all(|table| table.keeps_rows) && D::needs_new_snapshot(&error),
         };
-        if !is_mendable || self.unfinished_resyncs == RESYNCS_MAX {
+        let unfinished = self.unfinished_resyncs.entry(truncated).or_default();
+        if !is_mendable || *unfinished == RESYNCS_MAX {
             return Err(error);
         }
-        self.unfinished_resyncs += 1;
+        *unfinished += 1;
         self.resync(truncated.map(|at| vec![at]), error.message().split(';').next().unwrap_or_default())
     }
 
@@ -232,7 +235,7 @@ impl<D: Database> SourceReader for Reader<D> {
                     );
                     if cut == Cut::Whole && std::mem::take(&mut running.owes_end) {
                         batches.push(mark(SNAPSHOTS_END)?);
-                        self.unfinished_resyncs = 0;
+                        self.unfinished_resyncs.clear();
                     }
                     self.set_cut(cut);
                     if !batches.is_empty() {

@@ -30,6 +30,7 @@ pub fn request_files(folder: Option<&Path>) -> impl Iterator<Item = PathBuf> + u
 /// What one source shares with those who ask.
 pub(crate) struct Desk {
     tables: Vec<Table>,
+    takes_checkpoints: bool,
     pub notes: Mutex<Notes>,
 }
 
@@ -54,8 +55,8 @@ fn is_named(table: &Table, text: &str) -> bool {
 
 impl Desk {
     /// It counts until it is dropped.
-    pub fn open(tables: &[Table]) -> Arc<Desk> {
-        let desk = Arc::new(Desk { tables: tables.into(), notes: Mutex::default() });
+    pub fn open(tables: &[Table], takes_checkpoints: bool) -> Arc<Desk> {
+        let desk = Arc::new(Desk { tables: tables.into(), takes_checkpoints, notes: Mutex::default() });
         let mut all = lock(&DESKS.0);
         all.retain(|other| other.strong_count() > 0);
         all.push(Arc::downgrade(&desk));
@@ -70,7 +71,11 @@ impl Desk {
             return Err(Error::user(format!(
                 "the job does not keep the rows of '{text}', so it cannot tell which ones a new snapshot lacks"
             ))
-            .with_remedy("start it with empty sinks and without its state, and give the table 'scan.keep-rows' = 'true'"));
+            .with_remedy("start it with empty sinks and without its state; in PostgreSQL and MySQL, 'scan.keep-rows' = 'true' then allows a resync"));
+        }
+        if !named.is_empty() && !self.takes_checkpoints {
+            return Err(Error::user("a resync needs checkpoints")
+                .with_remedy("SET 'execution.checkpointing.interval'"));
         }
         let mut notes = lock(&self.notes);
         notes.requested.extend(&named);

@@ -11,7 +11,8 @@ use flott_dataflow::api::{ChangeStream, DataStream, StreamEnv};
 use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::element::Barrier;
+use flott_dataflow::cut::Cut;
+use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::operator::{Collector, Operator};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
@@ -233,6 +234,14 @@ impl Operator for Pick {
             }
         }
         Ok(())
+    }
+
+    fn signal(&mut self, signal: Signal, out: &mut Collector<ChangeBatch>) -> Result<Flow> {
+        // For the sinks, a resync is one transaction.
+        if matches!(signal, Signal::Barrier(_)) && self.kept.as_ref().is_some_and(Kept::is_resyncing) {
+            self.ctx.task.snapshots.set_cut(Cut::Partial);
+        }
+        out.signal(signal)
     }
 
     fn poll(&mut self, _now_ms: i64, cx: &mut Context<'_>, out: &mut Collector<ChangeBatch>) -> Result<Flow> {

@@ -84,13 +84,14 @@ impl Dump {
                 }
             }
         } else {
-            if !gtids.includes(&server.gtids("gtid_purged")?) {
-                return Err(gone(server.name(), &position.to_string()));
-            }
+            // This comes first, since another server's purged log must not lead to a snapshot of that server.
             let executed = server.gtids("gtid_executed")?;
             partly_sent.for_each(|gtid| read.add(gtid));
             if !executed.includes(&read) {
                 return lacks(server, &executed, &read);
+            }
+            if !gtids.includes(&server.gtids("gtid_purged")?) {
+                return Err(gone(server.name(), &position.to_string()));
             }
         }
         *position = Position { gtids: Some(gtids), ..server.at("", 0) };

@@ -249,7 +249,9 @@ impl<'a> Changes<'a> {
         let needs_rows = |table: &&Captured| {
             let is_known = table.fingerprint.as_ref().is_none_or(|print| print.files.contains_key(&leaf.oid));
             let scan = self.capture.tables.iter().find(|scan| scan.id == table.scan);
+            let is_in_snapshot = self.transaction.is_some_and(|own| sees(table, own.id) == Some(true));
             !is_known
+                && !is_in_snapshot
                 && scan.is_some_and(|scan| {
                     scan.follower.is_some() || scan.holds_table() && !scan.skips_truncations()
                 })

@@ -11,7 +11,7 @@ use super::catalog::{row, rows};
 use super::progress::{Lsn, Progress, Slot};
 use crate::client::{Connection, Settings, quote_literal, quote_name};
 
-/// The remedy where changes are lost. A new snapshot cannot tell which rows were deleted meanwhile.
+/// The remedy where changes are lost. Only a job that keeps its rows can tell which of them a new snapshot lacks.
 pub const START_ANEW: &str =
     "empty the job's sinks, drop its slot, and start it without its state to read all rows again";
 const RESTORE_LATEST: &str = "restore the latest";

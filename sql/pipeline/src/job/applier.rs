@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flott_cdc::follow::Inspector;
+use flott_cdc::follow::{Inspector, Log};
 use flott_connector_base::columns::size_bytes;
 use flott_connector_base::mirror::{Mirror, MirrorClient, Origin};
+use flott_connector_base::retry::Stop;
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::{Error, Result};
@@ -40,6 +41,13 @@ pub struct Applier {
     cost: Duration,
     /// After a failure, nothing commits before this position, so that readers see no older state again.
     pub floor: u64,
+}
+
+/// Where the rows of other shards are looked up.
+pub struct Source<'a> {
+    pub inspector: &'a mut dyn Inspector,
+    pub log: Option<&'a dyn Log>,
+    pub stop: &'a Stop,
 }
 
 /// An error in writing to a target, with the links that had rows for it.
@@ -91,7 +99,7 @@ impl Applier {
     pub fn write(
         &mut self,
         tables: &mut Tables,
-        source: &dyn Inspector,
+        source: &mut Source<'_>,
     ) -> std::result::Result<u64, Failure> {
         let (began, rows) = (Instant::now(), std::mem::take(&mut self.size).0);
         let works = Vec::from_iter(tables.works().map(|(target, work)| (target, work.clone())));
@@ -103,9 +111,14 @@ impl Applier {
                 let each = links.iter().map(|(at, batches)| changes(tables, &tables.links[*at], batches));
                 let each = each.collect::<Result<Vec<_>>>()?;
                 let changed = Vec::from_iter(links.keys().copied().zip(&each).filter(|_| shards[target] > 1));
-                let survivors = survivors(tables, target, &changed, source)?;
+                let mut found = survivors(tables, target, &changed, source.inspector)?;
+                if let Some(log) = source.log.filter(|_| found.iter().any(|rows| !rows.is_empty())) {
+                    // A commit is in the log before queries see it.
+                    source.inspector.await_visible(&log.progress()?, source.stop)?;
+                    found = survivors(tables, target, &changed, source.inspector)?;
+                }
                 for rows in
-                    ordered(each, tables.is_stream)?.iter().chain(&survivors).filter(|rows| !rows.is_empty())
+                    ordered(each, tables.is_stream)?.iter().chain(&found).filter(|rows| !rows.is_empty())
                 {
                     for (_, work) in works.iter().filter(|(own, _)| *own == target) {
                         work.touch(&hashes(rows, &layout.key)?);
@@ -163,7 +176,7 @@ fn ordered(shards: Vec<ChangeBatch>, is_stream: bool) -> Result<Vec<ChangeBatch>
     part(true).chain(part(false)).collect()
 }
 
-/// The rows that other shards have for the keys which the `changed` ones have deleted. They are at least as new as the log.
+/// The rows that other shards have for the keys which the `changed` ones have deleted.
 fn survivors(
     tables: &Tables,
     target: usize,

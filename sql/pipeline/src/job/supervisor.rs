@@ -19,7 +19,7 @@ use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::Settings;
-use super::applier::{Applier, Failure};
+use super::applier::{Applier, Failure, Source};
 use super::readers::Readers;
 use super::state::{Head, Phase, State};
 use super::tables::{Tables, now_ms};
@@ -262,7 +262,12 @@ impl<'a> Session<'a> {
     /// Returns false if the target has refused a row. The capture has then started anew, without that table.
     fn write(&mut self) -> Result<bool> {
         await_lease(self.task.feeder.stop())?;
-        let Failure(links, error) = match self.applier.write(&mut self.tables, &*self.inspector) {
+        let source = &mut Source {
+            inspector: &mut *self.inspector,
+            log: self.log.as_deref(),
+            stop: self.task.feeder.stop(),
+        };
+        let Failure(links, error) = match self.applier.write(&mut self.tables, source) {
             Ok(rows) => {
                 self.rows += rows;
                 return Ok(true);
