@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Literal, NamedTuple, get_args
 
 from .text import identifier, literal
 
-Unit = Literal["year", "quarter", "month", "week", "day", "hour", "minute", "second"]
+Unit = Literal["year", "quarter", "month", "day", "hour", "minute", "second"]
 
 
 def known(unit: Unit) -> str:
@@ -119,7 +120,9 @@ class Expr:
         return Expr(f"FLOOR({self.sql} TO {known(unit)})")
 
     def format(self, pattern: str) -> Expr:
-        """A timestamp as text, by a pattern such as "yyyy-MM-dd"."""
+        """A timestamp as text, by a pattern of Java, such as "yyyy-MM-dd"."""
+        if re.search("%[A-Za-z]", pattern):
+            raise ValueError(f'{pattern!r} is a pattern of strftime; write one such as "yyyy-MM-dd HH:mm:ss"')
         return call("DATE_FORMAT", self, pattern)
 
     def desc(self) -> Expr:

@@ -63,7 +63,7 @@ def tabular(returns: str) -> str:
 
 
 def aggregating(returns: str) -> str:
-    return f"function = udaf(call, result_type={returns!r}, func_type='pandas')"
+    return f"function = udaf(call, result_type={returns!r}, func_type='exact series')"
 
 
 def module_of(function: Function, declaration: str) -> str:

@@ -218,13 +218,14 @@ class Result:
         """Writes the final rows to one file, which appears when it is whole. Only rows that are updated are held in memory."""
         arrow, parquet, draft = library("pyarrow"), library("pyarrow.parquet"), f"{os.fspath(path)}.{os.getpid()}.draft"
         try:
-            with contextlib.closing(self._pages("ARROW", must_end=True)) as pages:
+            # As a name, pyarrow would take a colon for that of a URL.
+            with open(draft, "wb") as file, contextlib.closing(self._pages("ARROW", must_end=True)) as pages:
                 first = next(pages)
                 tables = (arrow.ipc.open_stream(page.arrow).read_all() for page in chain([first], pages))
                 if first.head["flott"]["isUpdating"]:
                     tables = (table for table in [final_rows(arrow.concat_tables(tables))])
                 table = next(tables)
-                with parquet.ParquetWriter(draft, table.schema) as writer:
+                with parquet.ParquetWriter(file, table.schema) as writer:
                     for more in tables:
                         table = arrow.concat_tables([table, more])
                         if table.nbytes >= ROW_GROUP_BYTES:

@@ -288,12 +288,15 @@ class OverSeries(Wrapping):
     def merge(self, rows: list[Any], others: Iterable[list[Any]]) -> None:
         rows.extend(row for other in others for row in other)
 
+    def series(self, column: tuple[Any, ...]) -> Any:
+        return import_module("pandas").Series(column)
+
     def get_value(self, rows: list[Any]) -> Any:
         if not rows:
             raise Refusal("an aggregate of pandas over no rows is not supported; group by a key, or write an AggregateFunction")
         pandas = import_module("pandas")
         columns = [
-            pandas.DataFrame([row.as_dict() for row in column]) if isinstance(column[0], Row) else pandas.Series(column)
+            pandas.DataFrame([row.as_dict() for row in column]) if isinstance(column[0], Row) else self.series(column)
             for column in zip(*rows)
         ]
         for at in self.floats:
@@ -311,6 +314,17 @@ class OverSeries(Wrapping):
             return value.to_pydatetime() if isinstance(value, pandas.Timestamp) else getattr(value, "tolist", lambda: value)()
 
         return tuple(map(plain_value, result)) if isinstance(result, (Row, tuple)) else plain_value(result)
+
+
+class OverExactSeries(OverSeries):
+    """That of `flott.udaf`. Integers beside a null do not become floats, and no rows give NULL."""
+
+    def series(self, column: tuple[Any, ...]) -> Any:
+        has_gaps = set(map(type, column)) == {int, type(None)}
+        return import_module("pandas").Series(list(column), dtype="Int64" if has_gaps else None)
+
+    def get_value(self, rows: list[Any]) -> Any:
+        return super().get_value(rows) if rows else None
 
 
 class ListView(list):  # type: ignore[type-arg]
@@ -388,8 +402,8 @@ def udaf(
 ) -> Any:
     if f is None:
         return lambda later: udaf(later, input_types, result_type, accumulator_type, deterministic, name, func_type)
-    if func_type == "pandas":
-        return Declaration("aggregate", OverSeries(f), input_types, result_type or f.get_result_type(), deterministic, "general")
+    if wrap := {"pandas": OverSeries, "exact series": OverExactSeries}.get(func_type):
+        return Declaration("aggregate", wrap(f), input_types, result_type or f.get_result_type(), deterministic, "general")
     return Declaration("aggregate", f, input_types, result_type, deterministic, func_type)
 
 

@@ -230,10 +230,13 @@ def test_decorators_define_table_functions_and_aggregates(con):
 
     assert con.sql("SELECT word, `at` FROM (VALUES ('a b')) t (s), LATERAL TABLE(words(s))").rows() == [("a", 0), ("b", 1)]
     assert con.sql("SELECT middle(n) FROM (VALUES (1), (2), (9)) t (n)").rows() == [(2.0,)]
+    con.udaf("BIGINT", name="most")(lambda values: values.max())
+    assert con.sql("SELECT most(n) FROM x", x={"n": [2**53 + 1, None]}).rows() == [(2**53 + 1,)]
+    assert con.sql("SELECT most(n) FROM x WHERE n < 0", x={"n": [1]}).rows() == [(None,)]
 
 
 def test_write_parquet_leaves_the_final_rows_or_no_file(con, tmp_path):
-    path = tmp_path / "out" / "rows.parquet"
+    path = tmp_path / "out" / "rows-10:30.parquet"
     path.parent.mkdir()
     con.sql("CREATE TABLE few (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence', 'fields.n.start' = '0', "
             "'fields.n.end' = '99')")  # fmt: skip

@@ -62,3 +62,5 @@ def test_methods_of_strings_and_times(con):
     assert row.select(at.extract("month"), at.floor("hour").format("dd HH:mm")).rows() == [(3, "04 05:00")]
     with pytest.raises(ValueError, match="one of year"):
         at.extract("day FROM x) --")
+    with pytest.raises(ValueError, match="strftime"):
+        at.format("%Y-%m-%d")

@@ -100,7 +100,10 @@ impl Resync {
         std::fs::write(&file, &self.table).map_err(failed)?;
         let name = folder.join(crate::embedded::new_job_id().to_string());
         file.persist(name).map_err(|error| failed(error.error))?;
-        println!("the job of {} will read '{}' again; its output says when", self.job, self.table);
+        println!(
+            "the job of {} will read '{}' again if it has that table; its output says when",
+            self.job, self.table
+        );
         Ok(())
     }
 
