@@ -1,7 +1,8 @@
 //! What each `schema.change.behavior` makes of a migration.
 
-use super::{Pipeline, pair};
+use super::{Pipeline, Target, pair};
 use crate::servers::database::Product;
+use crate::servers::kafka;
 use crate::servers::sql::eventually;
 
 fn started(behavior: &str) -> Option<Pipeline> {
@@ -143,4 +144,17 @@ fn by_default_another_key_stops_the_job_before_a_row_is_overwritten() {
     pipeline.source.run("BEGIN; ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, a); INSERT INTO t VALUES (1, 5, 6); COMMIT");
     pipeline.wait_for("key");
     assert_eq!(pipeline.target.rows("t", "*").unwrap(), ["1|2|3"]);
+}
+
+#[test]
+fn a_topic_loses_the_values_of_a_column_that_is_dropped_and_later_added() {
+    let Some((source, broker)) = Product::Postgres.database().zip(kafka::broker()) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, a INT); INSERT INTO t VALUES (1, 2)");
+    let mut pipeline = Pipeline::new(&source, &Target::Kafka(broker, broker.topic("again", 1)), "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("ALTER TABLE t DROP a");
+    pipeline.wait_for("dropped 'a'");
+    source.run("ALTER TABLE t ADD a INT");
+    pipeline.await_equal("t");
 }

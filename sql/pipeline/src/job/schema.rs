@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use flott_cdc::follow::SourceColumn;
 use flott_cdc::{Event, Startup};
 use flott_connector_base::mirror::{Ddl, Described, Layout, TableName};
 use flott_connector_base::retry::{cancelled, transient};
@@ -508,6 +509,12 @@ impl Session<'_> {
         };
         // A shard that has lost a column leaves its values in the merged table.
         let is_kept = |name: &String| target.layout.columns.iter().any(|column| column.name == *name);
+        // A stream's readers still have the values of a column that was dropped since the last snapshot.
+        let has_returned = |column: &SourceColumn| {
+            let name = &column.field.name;
+            state.tolerated.contains(name) && state.source.columns.iter().all(|old| old.field.name != *name)
+        };
+        let is_outdated = self.tables.is_stream && link.source.columns.iter().any(has_returned);
         let has_new_rule = state.rule != link.shape.rule;
         let is_replaced = state.source.id != link.source.id;
         let changes = Some(drift.changes.join(", "))
@@ -516,7 +523,7 @@ impl Session<'_> {
         let cause = match outlook.and_then(|outlook| outlook.steps.reread.clone()) {
             _ if has_new_rule => Some("its transform has changed".into()),
             _ if is_replaced => Some("another table has taken its name".into()),
-            _ if drift.needs_reread || drift.dropped.iter().any(is_kept) => {
+            _ if drift.needs_reread || is_outdated || drift.dropped.iter().any(is_kept) => {
                 changes.clone().or(Some("ALTER TABLE has rewritten it".into()))
             }
             _ if (state.may_lack_columns || state.tolerated.len() > TOLERATED_MAX) && changes.is_some() => {
