@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flott_cdc::follow::SourceColumn;
 use flott_cdc::{Event, Startup};
 use flott_connector_base::mirror::{Ddl, Described, Layout, TableName};
 use flott_connector_base::retry::{cancelled, transient};
@@ -510,11 +509,11 @@ impl Session<'_> {
         // A shard that has lost a column leaves its values in the merged table.
         let is_kept = |name: &String| target.layout.columns.iter().any(|column| column.name == *name);
         // A stream's readers still have the values of a column that was dropped since the last snapshot.
-        let has_returned = |column: &SourceColumn| {
-            let name = &column.field.name;
+        let has_returned = |name: &String| {
             state.tolerated.contains(name) && state.source.columns.iter().all(|old| old.field.name != *name)
         };
-        let is_outdated = self.tables.is_stream && link.source.columns.iter().any(has_returned);
+        let is_outdated =
+            self.tables.is_stream && link.source.columns.iter().any(|new| has_returned(&new.field.name));
         let has_new_rule = state.rule != link.shape.rule;
         let is_replaced = state.source.id != link.source.id;
         let changes = Some(drift.changes.join(", "))
