@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from . import frames as staging
 from .errors import Error
-from .functions import Columns, Function, Registered, aggregating, module_of, scalar, tabular
+from .functions import Columns, Function, Registered, module_of, module_with
 from .jobs import Job
 from .tables import Table
 from .text import TOKENS, bind, identifier, literal, rows_as_query, with_tables
@@ -166,17 +166,18 @@ class Connection:
 
         It gets and returns whole `columns`: arrays of "arrow", or series of "pandas" or "polars". With None, single values.
         """
-        return self._decorator(returns, name, scalar(returns, columns, deterministic))
+        return self._decorator(returns, name, lambda call: module_of(call, returns, columns, deterministic))
 
     def udtf(self, returns: str, *, name: str | None = None) -> Callable[[Function], Function]:
         """A decorator for a table function: it gets single values, and yields rows of the type `returns`."""
-        return self._decorator(returns, name, tabular(returns))
+        return self._decorator(returns, name, lambda call: module_with(call, f"function = udtf(call, result_types={returns!r})"))
 
     def udaf(self, returns: str, *, name: str | None = None) -> Callable[[Function], Function]:
         """A decorator for an aggregate: it gets a group's values as series of pandas. The job keeps all of them."""
-        return self._decorator(returns, name, aggregating(returns))
+        declaration = f"function = udaf(call, result_type={returns!r}, func_type='exact series')"
+        return self._decorator(returns, name, lambda call: module_with(call, declaration))
 
-    def _decorator(self, returns: str, name: str | None, declaration: str) -> Callable[[Function], Function]:
+    def _decorator(self, returns: str, name: str | None, module: Callable[[Function], str]) -> Callable[[Function], Function]:
         if not isinstance(returns, str):
             raise TypeError('the decorator needs the SQL type of the result, as in @udf("DOUBLE")')
 
@@ -184,7 +185,7 @@ class Connection:
             # The module's name is a part of the plan, which a savepoint holds.
             own = identifier(name or function.__name__)
             file = self._gateway.folder / f"flott_udf_{own.lower().encode().hex()}.py"
-            file.write_text(module_of(function, declaration))
+            file.write_text(module(function))
             # Python tells a changed file only by its size and whole seconds.
             for compiled in file.parent.glob(f"__pycache__/{file.stem}.*"):
                 compiled.unlink()

@@ -50,23 +50,15 @@ class Registered:
         return functools.partial, (self.function,)
 
 
-def scalar(returns: str, columns: Columns, deterministic: bool) -> str:
-    """Like the next two, it gives the code that declares `call`."""
+def module_of(function: Callable[..., Any], returns: str, columns: Columns, deterministic: bool) -> str:
     if columns not in ADAPTERS:
         raise ValueError(f"columns must be one of {list(ADAPTERS)}, not {columns!r}")
     options = f"result_type={returns!r}, func_type={'arrow' if columns else 'general'!r}, deterministic={bool(deterministic)}"
-    return f"{ADAPTERS[columns]}\nfunction = udf(call, {options})"
+    return module_with(function, f"{ADAPTERS[columns]}\nfunction = udf(call, {options})")
 
 
-def tabular(returns: str) -> str:
-    return f"function = udtf(call, result_types={returns!r})"
-
-
-def aggregating(returns: str) -> str:
-    return f"function = udaf(call, result_type={returns!r}, func_type='exact series')"
-
-
-def module_of(function: Function, declaration: str) -> str:
+def module_with(function: Function, declaration: str) -> str:
+    """`declaration` is the code that makes `function` of `call`."""
     # By value, since a function of a notebook has no file.
     pickled = library("cloudpickle").dumps(function)
     return f"import pickle\nfrom pyflink.table.udf import udaf, udf, udtf\n\ncall = pickle.loads({pickled!r})\n{declaration}\n"
