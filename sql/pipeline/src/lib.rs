@@ -15,6 +15,7 @@ mod review;
 mod verify;
 
 pub use definition::{File, Pipeline};
+pub use flott_cdc::request_folder;
 pub use job::{Board, Settings, add_to};
 pub use review::{Review, review};
 pub use verify::verify;

@@ -96,7 +96,8 @@ fn start(path: &Path) -> Result<ExitCode> {
     }
     let is_transient = is_embedded && !is_restored && !given.is_set(&options::CHECKPOINTING_DIR);
     let transient_id = is_transient.then(|| format!("{:08x}", stable_hash(&text) as u32));
-    let settings = Settings { board: Arc::default(), transient_id };
+    let settings =
+        Settings { board: Arc::default(), requests: flott_pipeline::request_folder(&given), transient_id };
     let _reports = is_embedded.then(|| report(settings.board.clone())).transpose()?;
     job(pipeline, settings, own)?.run(Launch { is_self_contained: true, ..Launch::default() })?;
     Ok(ExitCode::SUCCESS)

@@ -136,7 +136,7 @@ impl Session<'_> {
         self.requests.retain(|(path, serial)| {
             *serial > completed || std::fs::remove_file(path).is_err() && path.exists()
         });
-        for path in flott_cdc::request_files(self.task.requests.as_deref()) {
+        for path in flott_cdc::request_files(settings.requests.as_deref()) {
             if self.requests.iter().all(|(known, _)| *known != path) {
                 self.resync(
                     &std::fs::read_to_string(&path).map_err(|error| Error::io(path.display(), error))?,

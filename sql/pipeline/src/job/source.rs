@@ -34,6 +34,8 @@ const UID: &str = "pipeline";
 #[derive(Clone, Default)]
 pub struct Settings {
     pub board: Arc<Board>,
+    /// Where `flott resync` leaves its requests.
+    pub requests: Option<PathBuf>,
 
     /// Set if no later job can resume this one. It then leaves no replication slot behind.
     pub transient_id: Option<String>,
@@ -42,17 +44,7 @@ pub struct Settings {
 /// Adds the pipeline to a job.
 pub fn add_to(env: &StreamEnv, pipeline: Arc<Pipeline>, settings: Settings) -> Result<()> {
     let (name, topics) = (format!("Pipeline: {}", pipeline.summary()), pipeline.sink.topics.clone());
-    let messages = env
-        .add_source(
-            PipelineSource {
-                pipeline,
-                settings,
-                requests: flott_cdc::request_folder(&env.options().configuration),
-            },
-            &name,
-        )
-        .parallelism(1)
-        .uid(UID);
+    let messages = env.add_source(PipelineSource { pipeline, settings }, &name).parallelism(1).uid(UID);
     let Some(topics) = topics else {
         let _ = messages.discard().name("Targets").parallelism(1).uid(&format!("{UID} end"));
         return Ok(());
@@ -68,7 +60,6 @@ pub fn add_to(env: &StreamEnv, pipeline: Arc<Pipeline>, settings: Settings) -> R
 struct PipelineSource {
     pipeline: Arc<Pipeline>,
     settings: Settings,
-    requests: Option<PathBuf>,
 }
 
 impl Source for PipelineSource {
@@ -109,7 +100,7 @@ impl SourceReader for Reader {
     type Split = Vec<u8>;
 
     fn add_split(&mut self, split: Vec<u8>) -> Result<()> {
-        let (PipelineSource { pipeline, settings, requests }, state) =
+        let (PipelineSource { pipeline, settings }, state) =
             (self.source.clone(), Arc::new(State::decode(&split)?));
         let (feed, (lives, alive), completed) =
             (Feed::new(ITEMS_AHEAD), sync_channel(0), Arc::<Mutex<_>>::default());
@@ -125,15 +116,7 @@ impl SourceReader for Reader {
         running.feed.spawn("flott-pipeline", move |feeder| {
             let _lives = lives;
             supervisor::run(
-                &Task {
-                    pipeline,
-                    settings,
-                    requests,
-                    reader,
-                    feeder: feeder.clone(),
-                    completed,
-                    takes_checkpoints,
-                },
+                &Task { pipeline, settings, reader, feeder: feeder.clone(), completed, takes_checkpoints },
                 state,
             )
         })

@@ -49,8 +49,6 @@ pub enum Item {
 pub struct Task {
     pub pipeline: Arc<Pipeline>,
     pub settings: Settings,
-    /// Where `flott resync` leaves its requests.
-    pub requests: Option<PathBuf>,
     pub reader: follow::Reader,
     pub feeder: Feeder<Item>,
     pub completed: Arc<Mutex<Option<Head>>>,
