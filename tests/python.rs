@@ -27,9 +27,15 @@ fn pytest(file: &str) -> Option<Command> {
 }
 
 #[test]
-fn results_frames_and_functions() {
+fn results_and_frames() {
     let Some(mut command) = pytest("tests/test_results.py") else { return };
-    run(&mut command).succeeded();
+    run(command.args(["-k", "not function"])).succeeded();
+}
+
+#[test]
+fn decorated_functions() {
+    let Some(mut command) = pytest("tests/test_results.py") else { return };
+    run(command.args(["-k", "function"])).succeeded();
 }
 
 #[test]

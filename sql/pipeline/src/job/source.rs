@@ -36,7 +36,6 @@ pub struct Settings {
     pub board: Arc<Board>,
     /// Where `flott resync` leaves its requests.
     pub requests: Option<PathBuf>,
-
     /// Set if no later job can resume this one. It then leaves no replication slot behind.
     pub transient_id: Option<String>,
 }
