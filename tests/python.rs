@@ -105,8 +105,10 @@ fn is_exact(jobs: u32, faults: &str, upgrades: &str) {
 
 #[test]
 fn a_stream_job_resumes_from_its_state_folder() {
-    let Some(mut command) = pytest("tests/test_ledger.py") else { return };
-    run(command.args(["-k", "not on_a_cluster"])).succeeded();
+    for chosen in ["released", "not (released or on_a_cluster)"] {
+        let Some(mut command) = pytest("tests/test_ledger.py") else { return };
+        run(command.args(["-k", chosen])).succeeded();
+    }
 }
 
 #[test]
