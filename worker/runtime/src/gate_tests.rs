@@ -267,17 +267,17 @@ fn a_barrier_that_has_waited_elsewhere_does_not_wait_again() {
 fn an_alignment_that_takes_too_long_ends_with_the_rest_recorded() {
     let (mut gate, mut writers) = gate(&[0, 0]);
     let mut cx = Context::from_waker(Waker::noop());
-    signal(&mut writers[0], barrier_with(1, Alignment::UnalignedAfter(1)));
+    let patient = barrier_with(1, Alignment::UnalignedAfter(3_600_000));
+    signal(&mut writers[0], patient);
     data(&mut writers[0], 1);
     assert!(drain(&mut gate).is_empty());
-    let due = gate.look_ahead(&mut cx).unwrap().expect("a barrier that may overtake");
+    assert!(gate.look_ahead(&mut cx).unwrap().is_some(), "it would overtake in an hour");
     data(&mut writers[1], 2);
-    while Instant::now() < due {
-        std::thread::sleep(std::time::Duration::from_millis(1));
-    }
+    // A short timeout could pass before the lines above have run.
+    gate.announced.as_mut().unwrap().due = Instant::now();
     gate.look_ahead(&mut cx).unwrap();
     assert_eq!(drain(&mut gate), ["barrier 1", "0:[1]", "0:[2]"]);
-    signal(&mut writers[1], barrier_with(1, Alignment::UnalignedAfter(1)));
+    signal(&mut writers[1], patient);
     gate.look_ahead(&mut cx).unwrap();
     assert_eq!(recorded(&gate.take_recording().unwrap()), [(1, vec![2])]);
 }
