@@ -12,6 +12,7 @@ pub mod batch;
 pub mod changelog;
 pub mod claims;
 pub mod conflict;
+pub mod consolidate;
 pub mod convert;
 mod exact_sum;
 pub mod first;

@@ -8,6 +8,7 @@ mod cases;
 mod catalogs;
 mod changelogs;
 mod check;
+mod consolidation;
 mod dead_letters;
 mod dirty_rows;
 mod expiry;

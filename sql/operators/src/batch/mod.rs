@@ -2,7 +2,7 @@
 
 pub mod aggregate;
 pub mod join;
-mod keys;
+pub(crate) mod keys;
 pub mod runner;
 pub mod sort;
 pub mod spill;

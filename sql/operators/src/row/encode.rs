@@ -14,7 +14,7 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
-use super::token::{NULL, put_bytes, put_int, put_wide, take_int};
+use super::token::{NULL, put_bytes, put_inlined, put_int, put_wide, take_int};
 
 /// Event times beyond this are refused, so window arithmetic cannot overflow.
 const TIME_MAX_MS: u64 = 1 << 60;
@@ -124,7 +124,11 @@ impl Values {
     pub fn put(&self, row: usize, to: &mut Vec<u8>) {
         match self {
             Values::Integers(values) => put_int(values[row], to),
-            Values::Bytes(values) => put_bytes(values.value(row), to),
+            Values::Bytes(values) => {
+                if !put_inlined(values.views()[row], to) {
+                    put_bytes(values.value(row), to);
+                }
+            }
             Values::Decimals(values) => put_wide(values[row], to),
             Values::Items(offsets, items) => {
                 items.put_nested(offsets[row] as usize..offsets[row + 1] as usize, to)
@@ -177,7 +181,7 @@ pub fn put_unordered(ty: &Type, descending: bool, ordered: &[u8], to: &mut Vec<u
 pub struct Encoder(Vec<(Values, Option<NullBuffer>)>);
 
 impl Encoder {
-    fn new<'a>(columns: impl IntoIterator<Item = &'a ArrayRef>, is_key: bool) -> Self {
+    pub fn new<'a>(columns: impl IntoIterator<Item = &'a ArrayRef>, is_key: bool) -> Self {
         let nulls = |column: &ArrayRef| column.logical_nulls().filter(|nulls| nulls.null_count() > 0);
         Encoder(columns.into_iter().map(|column| (Values::of(column, is_key), nulls(column))).collect())
     }

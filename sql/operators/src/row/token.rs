@@ -66,6 +66,19 @@ pub fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
     to.extend_from_slice(bytes);
 }
 
+/// Like [`put_bytes`], for a string that an Arrow view holds itself. Returns `false` for a longer one.
+#[inline(always)]
+pub fn put_inlined(view: u128, to: &mut Vec<u8>) -> bool {
+    let len = view as u32 as usize;
+    if len > 12 {
+        return false;
+    }
+    let end = to.len() + 1 + len;
+    to.extend_from_slice(&(view >> 32 << 8 | u128::from(SHORT_BYTES + len as u8)).to_le_bytes());
+    to.truncate(end);
+    true
+}
+
 #[inline(always)]
 pub fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
     let tag = from[0];
@@ -164,6 +177,18 @@ mod tests {
             assert_eq!(take_wide(&mut &bytes[..]), value);
             assert_eq!(take_wide(&mut &[&bytes[..], &[0xaa; 8]].concat()[..]), value);
             previous = bytes;
+        }
+    }
+
+    #[test]
+    fn a_view_is_written_as_its_bytes() {
+        for len in 0..=13 {
+            let (text, mut written, mut expected) = (&b"abcdefghijklm"[..len], vec![7], vec![7]);
+            let is_inlined = put_inlined(arrow_array::builder::make_view(text, 0, 0), &mut written);
+            if len <= 12 {
+                put_bytes(text, &mut expected);
+            }
+            assert_eq!((is_inlined, written), (len <= 12, expected));
         }
     }
 

@@ -56,6 +56,7 @@ impl Plan {
         let (mut groups, mut errors, merged) = (Groups::default(), Vec::new(), self.merged_tables());
         let (mut senders, letter_scan, is_of_streams) =
             (Senders::default(), self.letter_scan(), self.is_of_streams());
+        let consolidations = self.consolidations();
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
@@ -172,6 +173,8 @@ impl Plan {
             };
             let rows = if is_of_streams { self.beside_stream(at, rows) } else { rows };
             let rows = if fills[at] { filling(&rows.keep_order(keeps_order), &uid) } else { rows };
+            let rows =
+                if consolidations[at] { self.consolidated(at, &rows.keep_order(keeps_order)) } else { rows };
             // Each input of a union keeps its own choice.
             streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(keeps_order) });
         }

@@ -124,6 +124,16 @@ impl Plan {
             .map_or(Route::Held, Route::Joint)
     }
 
+    /// Whether a sink with a key may hold rows of a failed attempt. Only a replay of every change overwrites those.
+    pub(super) fn overwrites_at_once(&self) -> bool {
+        self.nodes.iter().enumerate().any(|(at, (node, _))| match &node.step {
+            Step::Sink(sink) => {
+                !sink.info.primary_key.is_empty() && matches!(self.route(at, sink), Route::AtOnce)
+            }
+            _ => false,
+        })
+    }
+
     /// For `EXPLAIN`.
     pub(super) fn describe_delivery(&self, at: usize) -> Option<&'static str> {
         let node = &self.nodes[at].0;

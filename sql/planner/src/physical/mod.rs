@@ -6,6 +6,7 @@ mod batch;
 mod build;
 mod capture;
 mod changelog;
+mod consolidation;
 mod dead_letters;
 mod delivery;
 mod drift;

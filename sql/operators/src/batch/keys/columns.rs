@@ -31,14 +31,14 @@ fn zeroed<N: ArrowNativeType>(values: ScalarBuffer<N>, nulls: Option<&NullBuffer
 }
 
 impl Part {
-    fn of(column: &ArrayRef, nulls: Option<&NullBuffer>) -> Self {
+    fn of(column: &ArrayRef, nulls: Option<&NullBuffer>, is_key: bool) -> Self {
         if column.data_type().is_nested() {
-            let (encoder, mut buffer) = (Encoder::of_keys([column]), Vec::new());
+            let (encoder, mut buffer) = (Encoder::new([column], is_key), Vec::new());
             let mut encoded = BinaryViewBuilder::with_capacity(column.len());
             (0..column.len()).for_each(|row| encoded.append_value(encoder.row(row, &mut buffer)));
             return Part::Bytes(encoded.finish());
         }
-        match Values::of(column, true) {
+        match Values::of(column, is_key) {
             Values::Integers(values) => Part::Words(zeroed(values, nulls)),
             Values::Decimals(values) => Part::Wide(zeroed(values, nulls)),
             Values::Bytes(values) => {
@@ -54,9 +54,18 @@ impl Part {
 impl KeyColumns {
     /// Each column has `rows` values. There may be none.
     pub fn new(columns: &[ArrayRef], rows: usize) -> Self {
+        Self::of(columns, rows, true)
+    }
+
+    /// Unlike in keys, the two zeros of a float differ.
+    pub fn of_values(columns: &[ArrayRef], rows: usize) -> Self {
+        Self::of(columns, rows, false)
+    }
+
+    fn of(columns: &[ArrayRef], rows: usize, is_key: bool) -> Self {
         let part = |column: &ArrayRef| {
             let nulls = column.logical_nulls().filter(|nulls| nulls.null_count() > 0);
-            (Part::of(column, nulls.as_ref()), nulls)
+            (Part::of(column, nulls.as_ref(), is_key), nulls)
         };
         KeyColumns { parts: columns.iter().map(part).collect(), rows }
     }

@@ -1,0 +1,84 @@
+//! A backlog of changes, of which most cancel.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::harness::{BATCH, STREAMING, Way, check_all, in_each_way, same_rows};
+
+const CHANGES: usize = 9_000;
+
+struct Orders {
+    _folder: TempDir,
+    changing: String,
+    /// The same table at its end.
+    last: String,
+}
+
+/// 300 orders come, change and go.
+fn orders() -> Orders {
+    let (folder, mut live, mut changes) = (tempfile::tempdir().unwrap(), BTreeMap::new(), String::new());
+    for step in 0..CHANGES {
+        let id = step * step % 1009 % 300;
+        let row = json!({"id": id, "customer": (id + step / 4000) % 40, "amount": step * 31 % 97});
+        let (before, after) = (live.remove(&id), (step % 11 > 0).then_some(row));
+        let op = match (&before, &after) {
+            (None, None) => continue,
+            (None, _) => "c",
+            (_, None) => "d",
+            _ => "u",
+        };
+        writeln!(changes, "{}", json!({"before": before, "after": after, "op": op})).unwrap();
+        live.extend(after.map(|row| (id, row)));
+    }
+    let table = |name: &str, key: &str, format: &str, text: String| {
+        let path = folder.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        format!(
+            "CREATE TABLE orders (id INT, customer INT, amount INT{key})
+             WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = '{format}');",
+            path.display()
+        )
+    };
+    let changing = table("changes", ", PRIMARY KEY (id) NOT ENFORCED", "debezium-json", changes);
+    let last = table("last", "", "json", Vec::from_iter(live.values().map(ToString::to_string)).join("\n"));
+    Orders { _folder: folder, changing, last }
+}
+
+#[test]
+fn a_consolidated_backlog_gives_the_batch_result() {
+    let queries = [
+        "SELECT customer, COUNT(*), SUM(amount), MAX(amount), COUNT(DISTINCT amount) FROM orders GROUP BY customer",
+        "SELECT o.id, p.amount FROM orders o LEFT JOIN orders p ON o.amount = p.id",
+        "SELECT id FROM orders o WHERE amount > (SELECT AVG(amount) FROM orders p WHERE p.customer = o.customer)",
+        "SELECT id, place FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY customer ORDER BY amount, id) AS place FROM orders)
+         WHERE place <= 2",
+        "SELECT id, SUM(amount) OVER (PARTITION BY customer ORDER BY id) FROM orders WHERE amount > 9",
+    ];
+    let orders = orders();
+    check_all("consolidated queries", &queries, |query| {
+        let wanted = BATCH.table(&orders.last, query)?;
+        in_each_way(query, &[&STREAMING, &Way { name: "2 tasks", tasks: 2, ..STREAMING }], &|way| {
+            same_rows(&wanted, &way.table(&orders.changing, query)?)
+        })
+    });
+}
+
+#[test]
+fn a_join_skips_states_unless_a_reader_or_a_time_to_live_needs_them() {
+    let orders = orders();
+    let changes = |setup: &str, query: &str| {
+        let mut outcomes = STREAMING.execute(&(orders.changing.clone() + setup), query).unwrap().unwrap();
+        outcomes.pop().unwrap().rows.len()
+    };
+    // The right side never matches.
+    let join = "SELECT o.id, o.amount, k FROM orders o LEFT JOIN (VALUES (-1), (-2)) t (k) ON o.customer = k";
+    let all = changes("", "SELECT * FROM orders");
+    assert!(all > CHANGES * 3 / 2, "{all}");
+    let joined = changes("", join);
+    assert!(joined < all / 4, "{joined} of {all}");
+    assert!(changes("SET 'table.exec.state.ttl' = '1 h';", join) > all * 9 / 10);
+    assert!(changes("", &format!("{join} UNION ALL SELECT * FROM orders")) > all);
+}
