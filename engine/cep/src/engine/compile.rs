@@ -306,11 +306,26 @@ impl Builder {
     }
 }
 
+fn varies<C>(step: &Step<C>) -> bool {
+    step.is_optional || step.times.is_some_and(|times| times.max != Some(times.min))
+}
+
 /// Whether an event can lead a partial match two ways.
 fn forks<C>(step: &Step<C>) -> bool {
-    let varies = step.is_optional || step.times.is_some_and(|times| times.max != Some(times.min));
     let skips = [step.contiguity, step.inner].contains(&Contiguity::Any);
-    varies && !(step.is_greedy && step.inner == Contiguity::Strict) || skips || step.group.iter().any(forks)
+    varies(step) && !(step.is_greedy && step.inner == Contiguity::Strict)
+        || skips
+        || step.group.iter().any(forks)
+}
+
+fn has_one_loop<C>(steps: &[Step<C>]) -> bool {
+    let is_plain = |step: &Step<C>| {
+        let is_adjacent = step.contiguity == Contiguity::Strict
+            && (step.times.is_none() || step.inner == Contiguity::Strict);
+        is_adjacent && step.group.is_empty() && step.until.is_none()
+    };
+    let varying = Vec::from_iter(steps.iter().filter(|step| varies(step)));
+    steps.iter().all(is_plain) && matches!(varying[..], [Step { times: Some(Times { max: None, .. }), .. }])
 }
 
 impl Automaton {
@@ -332,6 +347,18 @@ impl Automaton {
         let end = builder.state(Kind::Final)?;
         let start = builder.sequence(&parts(&pattern.steps, &names, &mut conditions), None, None, end)?;
         let (states, is_ambiguous) = (builder.states, pattern.steps.iter().any(forks));
-        Ok((Automaton { states, start, within_ms: pattern.within_ms, skip, names, is_ambiguous }, conditions))
+        let has_one_loop = matches!(skip, Skip::ToNext | Skip::PastLast) && has_one_loop(&pattern.steps);
+        Ok((
+            Automaton {
+                states,
+                start,
+                within_ms: pattern.within_ms,
+                skip,
+                names,
+                is_ambiguous,
+                has_one_loop,
+            },
+            conditions,
+        ))
     }
 }

@@ -183,13 +183,16 @@ impl<T: Clone + Default> Run<T> {
             self.open.push(Partial::unstarted(automaton));
         }
         let Scratch { partials, ended, moves } = scratch;
-        std::mem::swap(&mut self.open.0, partials);
-        for (at, mut partial) in partials.drain(..).enumerate() {
-            automaton.moves(
-                partial.state,
-                |condition| host.holds(condition, &partial.leader.trail, at),
-                moves,
-            )?;
+        let kept = self.step_in_place(automaton, host, moves)?;
+        partials.extend(self.open.0.drain(kept..));
+        for (at, mut partial) in (kept..).zip(partials.drain(..)) {
+            if at > kept {
+                automaton.moves(
+                    partial.state,
+                    |condition| host.holds(condition, &partial.leader.trail, at),
+                    moves,
+                )?;
+            }
             let is_unstarted = partial.position() == UNSTARTED;
             if is_unstarted {
                 (partial.leader.position, partial.leader.time) = (position, time);
@@ -205,10 +208,12 @@ impl<T: Clone + Default> Run<T> {
             }
         }
         self.settle(automaton, host, time, ended)?;
-        let (count, least) =
-            (self.open.0.len(), if automaton.is_ambiguous { REORDERED_MIN } else { MERGED_MIN });
+        let count = self.open.0.len();
         self.distinct = self.distinct.min(count);
-        if count >= least.max(2 * self.distinct) || count - 1 > limits.partial_matches {
+        let is_due = count >= MERGED_MIN.max(2 * self.distinct);
+        if is_due && (count >= REORDERED_MIN || !self.may_tie(automaton, host))
+            || count - 1 > limits.partial_matches
+        {
             self.merge(host, position);
         }
         match () {
@@ -216,6 +221,42 @@ impl<T: Clone + Default> Run<T> {
             _ if self.size() - 1 > limits.events => Err(host.refuse(Excess::Events)),
             _ => Ok(()),
         }
+    }
+
+    /// Moves the first partial matches while each has one way on, which keeps their places in the queue. Returns their
+    /// number, and leaves the `moves` of the next.
+    #[inline]
+    fn step_in_place(
+        &mut self,
+        automaton: &Automaton,
+        host: &mut impl Host<Trail = T>,
+        moves: &mut Vec<Move>,
+    ) -> Result<usize> {
+        for (at, partial) in self.open.0.iter_mut().enumerate() {
+            automaton.moves(
+                partial.state,
+                |condition| host.holds(condition, &partial.leader.trail, at),
+                moves,
+            )?;
+            let [Move { target, step }] = moves[..] else { return Ok(at) };
+            if partial.position() == UNSTARTED || automaton.states[target].kind == Kind::Final {
+                return Ok(at);
+            }
+            step.map_or(Ok(()), |step| host.take(&mut partial.leader.trail, step))?;
+            partial.state = target;
+        }
+        Ok(self.open.0.len())
+    }
+
+    /// Whether two matches with one start may wait together, so that the order of the queues decides between them.
+    ///
+    /// With one loop and conditions that read only the current event, all earlier partial matches end with any later one.
+    /// No match then waits.
+    fn may_tie(&self, automaton: &Automaton, host: &mut impl Host<Trail = T>) -> bool {
+        let mut summary = Vec::new();
+        let mut reads_trail =
+            || !host.summarize(&self.open.0[0].leader.trail, &mut summary) || !summary.is_empty();
+        automaton.is_ambiguous && (!automaton.has_one_loop || reads_trail())
     }
 
     #[inline]

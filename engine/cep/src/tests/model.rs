@@ -1,10 +1,11 @@
 //! Long inputs, on which partial matches merge, against a search by brute force.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flott_dataflow::harness::memory::{MemoryKind, MemoryState};
 
-use super::{Event, Letters, finder, rig, state, taken};
+use super::{Event, Letters, finder, matches, rig, state, taken};
 use crate::{AfterMatch, Pattern};
 
 fn below(seed: &mut u64, end: u64) -> u64 {
@@ -69,4 +70,54 @@ fn merged_partial_matches_survive_disorder_and_restores() {
         assert_eq!(found, search(&letters, within, after_match), "{after_match:?} within {within}");
     }
     assert!(total > 500, "{total} matches prove too little");
+}
+
+/// `a b{min,}? c c`, where `b` is any letter but `x`. Gives the shortest match of each start.
+fn shortest(letters: &[u8], min: usize, after_match: &AfterMatch) -> Vec<String> {
+    let (mut found, mut resume_at) = (Vec::new(), 0);
+    for a in (0..letters.len()).filter(|at| letters[*at] == b'a') {
+        let loops = letters[a + 1..].iter().take_while(|letter| **letter != b'x').count();
+        let count = (min..=loops).find(|count| letters[a + 1 + count..].starts_with(b"cc"));
+        let Some(count) = count.filter(|_| a >= resume_at) else { continue };
+        found.push(format!("{}a{}cc", ".".repeat(a), "b".repeat(count)));
+        resume_at = if *after_match == AfterMatch::SkipPastLast { a + count + 3 } else { 0 };
+    }
+    found.sort();
+    found
+}
+
+#[test]
+fn a_reluctant_loop_is_tested_once_for_all_its_starts() {
+    static TESTS: AtomicUsize = AtomicUsize::new(0);
+    let (mut events, mut total) = (0, 0);
+    for mut seed in 0..20 {
+        let (min, after_match) = (
+            seed as usize % 3,
+            [AfterMatch::SkipToNext, AfterMatch::SkipPastLast][seed as usize % 2].clone(),
+        );
+        let is_b = |event: &Event| {
+            TESTS.fetch_add(1, Ordering::Relaxed);
+            event.1 != 'x'
+        };
+        let start = Pattern::begin("a").when(|event: &Event| event.1 == 'a').next("b").when(is_b);
+        let end =
+            start.times_or_more(min as u32).consecutive().next("c").when(|event: &Event| event.1 == 'c');
+        let pattern = end.times(2).consecutive().after_match(after_match.clone());
+        let letter = |draw| {
+            if draw == 0 {
+                b'x'
+            } else if draw < 40 {
+                b'c'
+            } else {
+                b'a'
+            }
+        };
+        let letters: Vec<u8> = (0..600).map(|_| letter(below(&mut seed, 500))).collect();
+        let found = matches(&pattern, std::str::from_utf8(&letters).unwrap());
+        assert_eq!(found, shortest(&letters, min, &after_match), "{after_match:?} with {min}");
+        (events, total) = (events + letters.len(), total + found.len());
+    }
+    assert!(total > 500, "{total} matches prove too little");
+    let tests = TESTS.load(Ordering::Relaxed);
+    assert!(tests < 16 * events, "{tests} tests of {events} events");
 }
