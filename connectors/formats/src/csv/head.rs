@@ -1,6 +1,7 @@
 //! What precedes the records of a file: Excel's `sep=` line, titles and a header.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
 
 use flott_connectors::bad_record::{Undecodable, excerpt};
 use flott_connectors::csv::Fields;
@@ -85,8 +86,8 @@ impl CsvDecoder {
             if fields.is_open() {
                 continue;
             }
-            let found: Vec<Option<usize>> = names.iter().map(|name| find(name, &fields)).collect();
-            let is_distinct = (0..found.len()).all(|at| !found[..at].contains(&found[at]));
+            let found = find(names, &fields);
+            let is_distinct = HashSet::<_>::from_iter(&found).len() == found.len();
             if let Some(positions) = found.iter().copied().collect::<Option<Vec<_>>>().filter(|_| is_distinct)
             {
                 // A record of strings may well equal names of one letter.
@@ -128,11 +129,10 @@ impl CsvDecoder {
             let filled = fields.iter().enumerate().filter(|(_, field)| !field.trim().is_empty());
             let Some((last, _)) = filled.last().filter(|_| !fields.is_open()) else { continue };
             let own = column_names(fields.iter());
-            let place = |name: &String| {
-                own.iter()
-                    .position(|one| one == name)
-                    .or_else(|| own.iter().position(|one| one.eq_ignore_ascii_case(name)))
-            };
+            let exact = first_places(own.iter());
+            let caseless = first_places(own.iter().map(|one| one.to_ascii_lowercase()));
+            let place =
+                |name: &String| exact.get(name).or_else(|| caseless.get(&name.to_ascii_lowercase())).copied();
             if let Some(positions) = names.iter().map(place).collect::<Option<Vec<_>>>() {
                 self.width = positions.iter().copied().fold(last, usize::max) + 1;
                 (self.positions, self.has_detected_header) = (positions, true);
@@ -166,13 +166,20 @@ pub fn column_names<'a>(header: impl Iterator<Item = &'a str>) -> Vec<String> {
     header.enumerate().map(name).collect()
 }
 
-/// The field with this name; without an exact match, the only one that differs in case, spaces and punctuation.
-fn find(name: &str, header: &Fields) -> Option<usize> {
+fn first_places<T: Eq + Hash>(all: impl Iterator<Item = T>) -> HashMap<T, usize> {
+    let mut places = HashMap::new();
+    all.enumerate().for_each(|(at, one)| _ = places.entry(one).or_insert(at));
+    places
+}
+
+/// The field with each name; without an exact match, the only one that differs in case, spaces and punctuation.
+fn find(names: &[String], header: &Fields) -> Vec<Option<usize>> {
     let letters = |text: &str| -> String {
         text.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_uppercase).collect()
     };
-    header.iter().position(|field| field == name).or_else(|| {
-        let mut alike = header.iter().enumerate().filter(|(_, field)| letters(field) == letters(name));
-        alike.next().filter(|_| alike.next().is_none()).map(|(at, _)| at)
-    })
+    let (exact, mut alike) = (first_places(header.iter()), HashMap::new());
+    for (at, field) in header.iter().enumerate() {
+        alike.entry(letters(field)).and_modify(|only| *only = None).or_insert(Some(at));
+    }
+    names.iter().map(|name| exact.get(&**name).copied().or_else(|| *alike.get(&letters(name))?)).collect()
 }

@@ -83,8 +83,10 @@ impl CsvDecoder {
             return None;
         }
         if self.columns.is_empty() {
-            self.columns =
-                (0..self.width).map(|field| self.positions.iter().position(|at| *at == field)).collect();
+            self.columns = vec![None; self.width];
+            for (column, field) in self.positions.iter().enumerate().rev() {
+                self.columns.get_mut(*field).into_iter().for_each(|place| *place = Some(column));
+            }
         }
         let (mut next, null, has_points) = (0, csv.null.as_deref(), csv.marks != Marks::Comma);
         for column in &self.columns {

@@ -220,7 +220,7 @@ impl Binder<'_> {
         let is_lookup = right.is_lookup();
         let ttl_ms = [&names, &others].map(|input| self.ttl_of(input));
         let others = others.shifted(left.width());
-        if let Some(name) = others.0.iter().find(|name| names.has_table(&name.table)) {
+        if let Some(name) = others.iter().find(|name| names.has_table(&name.table)) {
             return Err(error(
                 span,
                 format!("the table name '{}' is used twice; give one an alias", name.table),
@@ -229,8 +229,8 @@ impl Binder<'_> {
         let using: Vec<&str> = match constraint {
             JoinConstraint::Using(columns) => columns.iter().map(last_name).collect(),
             JoinConstraint::Natural => {
-                let visible = names.0.iter().filter(|name| !name.is_merged).map(|name| &*name.column);
-                visible.filter(|column| others.0.iter().any(|other| other.column == *column)).collect()
+                let visible = names.iter().filter(|name| !name.is_merged).map(|name| &*name.column);
+                visible.filter(|column| others.iter().any(|other| other.column == *column)).collect()
             }
             JoinConstraint::None if !matches!(operator, JoinOperator::CrossJoin(_)) => {
                 return Err(error(span, "this JOIN needs ON or USING; write CROSS JOIN for all pairs"));
@@ -255,12 +255,12 @@ impl Binder<'_> {
                 is_merged: false,
             });
         }
-        names.0.extend(others.0);
+        names.edit().extend_from_slice(&others);
         names
-            .0
+            .edit()
             .iter_mut()
             .for_each(|name| name.is_merged |= merged.iter().any(|other| other.column == name.column));
-        names.0.splice(..0, merged);
+        names.edit().splice(..0, merged);
         let mut deferred = Vec::new();
         if let JoinConstraint::On(condition) = constraint {
             (on, deferred) = self.on(condition, &names)?;

@@ -58,7 +58,7 @@ impl Binder<'_> {
 
     /// The hinted time to live for the input of a join or aggregate. The result of a join has none.
     pub(super) fn ttl_of(&self, input: &Names) -> Option<i64> {
-        let is_one_table = input.0.iter().all(|name| name.table == input.0[0].table);
+        let is_one_table = input.iter().all(|name| name.table == input[0].table);
         self.ttls.iter().find(|(table, _)| is_one_table && is_named(table, input)).map(|(_, ms)| *ms)
     }
 

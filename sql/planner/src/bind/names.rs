@@ -1,5 +1,8 @@
 //! The column names that a clause can see. Names are case-sensitive, as in Flink.
 
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::rc::Rc;
 
 use flott_expr::{Expr, ExprKind};
@@ -55,9 +58,48 @@ fn nearest_fields<'a>(columns: impl Iterator<Item = &'a Name>, wanted: &str) -> 
 }
 
 #[derive(Clone, Default)]
-pub struct Names(pub Vec<Name>);
+pub struct Names {
+    all: Vec<Name>,
+    /// Made when it is first needed. A query may name each of thousands of columns.
+    index: OnceCell<Rc<Index>>,
+}
+
+#[derive(Default)]
+struct Index {
+    /// The positions of the columns with each name.
+    columns: BTreeMap<String, Vec<usize>>,
+    tables: BTreeSet<String>,
+}
+
+impl Deref for Names {
+    type Target = [Name];
+
+    fn deref(&self) -> &[Name] {
+        &self.all
+    }
+}
 
 impl Names {
+    pub fn edit(&mut self) -> &mut Vec<Name> {
+        self.index.take();
+        &mut self.all
+    }
+
+    fn index(&self) -> &Index {
+        self.index.get_or_init(|| {
+            let mut index = Index::default();
+            for (at, name) in self.all.iter().enumerate() {
+                index.columns.entry(name.column.clone()).or_default().push(at);
+                index.tables.insert(name.table.clone());
+            }
+            Rc::new(index)
+        })
+    }
+
+    fn of_column(&self, column: &str) -> impl Iterator<Item = &Name> {
+        self.index().columns.get(column).into_iter().flatten().map(|at| &self.all[*at])
+    }
+
     pub fn of(table: &str, rel: &Rel) -> Self {
         Names::qualified(Vec::new(), table, rel)
     }
@@ -71,26 +113,26 @@ impl Names {
             expr: rel.column(at),
             is_merged: false,
         };
-        Names((0..rel.width()).map(name).collect())
+        Names { all: (0..rel.width()).map(name).collect(), index: OnceCell::new() }
     }
 
     pub fn shifted(mut self, by: usize) -> Self {
-        self.0.iter_mut().for_each(|name| name.expr = name.expr.remap(|at| at + by));
+        self.all.iter_mut().for_each(|name| name.expr = name.expr.remap(|at| at + by));
         self
     }
 
     pub fn has_table(&self, table: &str) -> bool {
-        !table.is_empty() && self.0.iter().any(|name| name.table == table)
+        !table.is_empty() && self.index().tables.contains(table)
     }
 
     /// Whether some of its columns are not known. That happens only in a survey.
     pub fn is_opaque(&self) -> bool {
-        self.0.iter().any(|name| name.column.starts_with(OPAQUE))
+        self.iter().any(|name| name.column.starts_with(OPAQUE))
     }
 
     /// Whether a table of this scope is in that `[catalog.]database`.
     pub fn is_in(&self, qualifiers: &[String], table: &str) -> bool {
-        self.0.iter().any(|name| name.table == table && name.qualifiers.ends_with(qualifiers))
+        self.iter().any(|name| name.table == table && name.qualifiers.ends_with(qualifiers))
     }
 
     /// The rest of a path that starts with `[catalog.]database`, before a table and its column.
@@ -116,12 +158,12 @@ impl Names {
         outer.has_table(&first.value)
             && !self.has_table(&first.value)
             && self.unqualified(path).is_none()
-            && !self.0.iter().any(has_field)
+            && !self.iter().any(has_field)
     }
 
     fn knows_first(&self, path: &[Ident]) -> bool {
         path.len() > 1 && self.has_table(&path[0].value)
-            || self.0.iter().any(|name| name.column == path[0].value)
+            || self.index().columns.contains_key(&path[0].value)
             || self.is_opaque()
     }
 
@@ -137,9 +179,9 @@ impl Names {
                 .find(rest, &|name| name.table == table.value)
                 .or_else(|error| self.find(path, &|name| !name.is_merged).map_err(|_| error)),
             [table, _, ..]
-                if !self.knows_first(path) && !self.0.iter().any(|name| name.has_field(&table.value)) =>
+                if !self.knows_first(path) && !self.iter().any(|name| name.has_field(&table.value)) =>
             {
-                let mut tables: Vec<&str> = self.0.iter().map(|name| &*name.table).collect();
+                let mut tables: Vec<&str> = self.iter().map(|name| &*name.table).collect();
                 tables.dedup();
                 Err(unknown(table.span, "table", &table.value, tables.into_iter()))
             }
@@ -148,8 +190,8 @@ impl Names {
     }
 
     fn find(&self, path: &[Ident], is_visible: &dyn Fn(&&Name) -> bool) -> Result<Expr> {
-        let (Ident { value, span, .. }, visible) = (&path[0], self.0.iter().filter(is_visible));
-        let column = match visible.clone().filter(|name| name.column == *value).collect::<Vec<_>>()[..] {
+        let (Ident { value, span, .. }, visible) = (&path[0], self.iter().filter(is_visible));
+        let column = match self.of_column(value).filter(is_visible).collect::<Vec<_>>()[..] {
             [] => {
                 let is_qualified = path.len() > 1 && self.has_table(value);
                 if !is_qualified && visible.clone().any(|name| name.column.starts_with(OPAQUE)) {

@@ -1,5 +1,6 @@
 //! One `SELECT`.
 
+use std::collections::BTreeSet;
 use std::mem::take;
 
 use flott_expr::{Expr, ExprKind, bind};
@@ -63,7 +64,7 @@ impl Clause<'_, '_> {
     }
 
     fn items(&mut self, items: &[SelectItem]) -> Result<Vec<Item>> {
-        let (mut bound, all): (Vec<Item>, _) = (Vec::new(), &self.names.0);
+        let (mut bound, all): (Vec<Item>, _) = (Vec::new(), self.names);
         for item in items {
             let table = match item {
                 SelectItem::UnnamedExpr(expr) => {
@@ -105,8 +106,10 @@ impl Clause<'_, '_> {
             if let Some(table) = table.filter(|table| !self.names.has_table(table)) {
                 return Err(unknown(item.span(), "table", table, all.iter().map(|name| &*name.table)));
             }
+            let mut taken = BTreeSet::from_iter(bound.iter().map(|other| other.0.clone()));
             for name in all.iter().filter(|name| table.map_or(!name.is_merged, |table| name.table == table)) {
-                let unique = unique_name(&name.column, |name| bound.iter().any(|other| other.0 == name));
+                let unique = unique_name(&name.column, |name| taken.contains(name));
+                taken.insert(unique.clone());
                 bound.push((unique, name.expr.clone(), item.span()));
             }
             if bound.len() > COLUMNS_MAX {

@@ -1,6 +1,6 @@
 //! Tables and views of the catalog.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -129,9 +129,9 @@ impl Binder<'_> {
         is_written: bool,
     ) -> Result<TableInfo> {
         let mut info = TableInfo { name: self.planner.catalog.label(&table.name), ..TableInfo::default() };
-        let mut required = Vec::new();
-        for (at, column) in table.columns.iter().enumerate() {
-            if table.columns[..at].iter().any(|other| other.name.value == column.name.value) {
+        let (mut required, mut declared) = (Vec::new(), BTreeSet::new());
+        for column in &table.columns {
+            if !declared.insert(&column.name.value) {
                 return Err(error(
                     column.name.span,
                     format!("column '{}' is declared twice; rename one", column.name.value),

@@ -180,8 +180,9 @@ pub fn shorten(mut text: String, bytes: usize) -> String {
 pub fn joined_names<'a>(inputs: impl IntoIterator<Item = &'a Node>) -> Vec<String> {
     let mut inputs = inputs.into_iter();
     let mut names = inputs.next().map(|first| first.names.clone()).unwrap_or_default();
+    let mut taken = BTreeSet::from_iter(names.iter().cloned());
     for mut name in inputs.flat_map(|input| input.names.iter().cloned()) {
-        while names.contains(&name) {
+        while !taken.insert(name.clone()) {
             name.push('\'');
         }
         names.push(name);

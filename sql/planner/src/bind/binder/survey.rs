@@ -118,7 +118,7 @@ impl Clause<'_, '_> {
         let (path, is_whole) = (as_path(syntax), self.binder.unwind(depth));
         let survey = self.binder.survey.as_mut()?;
         survey.entered = None;
-        let has_untyped = || self.names.0.iter().any(|name| name.expr.ty == Type::Null);
+        let has_untyped = || self.names.iter().any(|name| name.expr.ty == Type::Null);
         match bound {
             Ok(column) if path.is_some() && column.ty == Type::Null && (doubts > 0 || has_untyped()) => {
                 survey.doubts += usize::from(doubts > 0 || self.names.is_opaque());
@@ -242,14 +242,14 @@ impl Binder<'_> {
                 true => self.alone(factor)?,
                 false => self.stand_in(factor),
             };
-            names.0.extend(own.shifted(fields.len()).0);
+            names.edit().extend_from_slice(&own.shifted(fields.len()));
             fields.extend(rel.fields);
         }
         // Which columns USING would merge is not known.
         let is_plain = |join: &ast::Join| matches!(join.join_operator, JoinOperator::CrossJoin(_));
         if joins().any(|join| !is_plain(join) && condition(&join.join_operator).is_none()) {
             let mut seen = std::collections::BTreeSet::new();
-            names.0.iter_mut().for_each(|name| name.is_merged |= !seen.insert(name.column.clone()));
+            names.edit().iter_mut().for_each(|name| name.is_merged |= !seen.insert(name.column.clone()));
         }
         for condition in joins().filter_map(|join| condition(&join.join_operator)) {
             Clause::new(self, &names).tolerated(condition);

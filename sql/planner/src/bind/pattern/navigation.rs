@@ -212,9 +212,9 @@ impl<'a, 'b> Navigation<'a, 'b> {
             }
         }
         for value in values.into_iter().filter(|value| !matches!(value, ast::Expr::Value(_))) {
-            let (column, expr) = (format!("${}", arguments.0.len()), bind(value, self)?);
+            let (column, expr) = (format!("${}", arguments.len()), bind(value, self)?);
             *value = ast::Expr::Identifier(ast::Ident::with_span(value.span(), &column));
-            arguments.0.push(Name {
+            arguments.edit().push(Name {
                 qualifiers: [].into(),
                 table: String::new(),
                 column,
