@@ -1,5 +1,6 @@
 """Programs of PyFlink under `flott run`. Beside each is what PyFlink 2.3 prints; scripts/lib/function-tools.sh writes that."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -94,3 +95,12 @@ def test_a_later_stage_gets_values_of_a_class_that_it_never_names(tmp_path):
     body = "class S: n = 7\nenv.from_collection([1]).map(lambda _: S()).key_by(lambda s: s.n).map(lambda s: s.n).print()\nenv.execute()"
     (tmp_path / "job.py").write_text(START + body)
     assert flott_run(tmp_path / "job.py").stdout == "7\n"
+
+
+def test_only_the_embedded_packages_are_compiled_where_bytecode_is_not_written(tmp_path):
+    (tmp_path / "helper.py").touch()
+    (tmp_path / "job.py").write_text("import helper")
+    own = {"XDG_CACHE_HOME": str(tmp_path / "cache"), "PYTHONDONTWRITEBYTECODE": "1", "PYTHONPYCACHEPREFIX": ""}
+    subprocess.run([executable(), "run", "job.py"], check=True, timeout=240, cwd=tmp_path, env=os.environ | own)
+    compiled = {path.name.partition(".")[0] for path in tmp_path.rglob("*.pyc")}
+    assert {"launch", "serving"} <= compiled and "helper" not in compiled

@@ -48,7 +48,8 @@ pub fn python_program(interpreter: impl AsRef<std::ffi::OsStr>, module: &str) ->
     let mut command = Command::new(interpreter);
     // The empty entry of the path is the current folder, whose files would hide the standard library.
     let path = "import sys; sys.path[:] = [sys.argv.pop(1), *filter(None, sys.path)]";
-    command.args(["-c", &format!("{path}; from {module} import main; main()")]);
+    let compile = "from flott_host.bytecode import compile_once; compile_once()";
+    command.args(["-c", &format!("{path}; {compile}; from {module} import main; main()")]);
     command.arg(installed("python", PYTHON, |_, _| Ok(()))?.join("python"));
     Ok(command)
 }

@@ -16,7 +16,7 @@ pub(crate) use sources;
 /// Listed by hand, since a build script that watched the folders would run again for each `__pycache__`.
 pub const PYTHON: &[Sources] = &[
     sources!("../../../", "python/flott_host/", ".py":
-        __init__ asynchronous calls columns main pyflink vectors wire),
+        __init__ asynchronous bytecode calls columns main pyflink vectors wire),
     sources!("../../../", "python/flott/", ".py":
         __init__ connection default errors expressions frames functions gateway jobs launch namespaces optional
         program results shipping tables testing text values),
