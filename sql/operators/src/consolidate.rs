@@ -1,6 +1,6 @@
 //! Drops the rows of a changelog that are soon retracted, before they reach joins and aggregates. It has no state.
 //!
-//! Only a backlog waits, which large batches indicate, and never beyond a barrier or a watermark. Three updates of one row
+//! Only a backlog waits, which large batches indicate, and never beyond a barrier or a watermark. Several updates of one row
 //! within the wait become one update.
 
 #[cfg(test)]
@@ -29,8 +29,8 @@ const ROUND_MS: i64 = 100;
 const ROUND_ROWS: usize = 1 << 17;
 const ROUND_BYTES: usize = 8 << 20;
 const ROUND_BATCHES: usize = 256;
-/// Later operators should take no longer for a round, since an aligned barrier waits for them.
-const BACKPRESSURE_MS: usize = 200;
+/// With checkpoints, later operators should take no longer for a round, since an aligned barrier waits for them.
+const BACKPRESSURE_MS: usize = 500;
 /// A round has at most so many times the rows of the one before.
 const GROWTH: usize = 4;
 /// A round is useful if it drops this part of its rows.
@@ -49,7 +49,7 @@ pub struct Consolidating {
     bytes: usize,
     due_ms: i64,
     rows_max: usize,
-    /// When the last round ended, and its rows, until the next batch comes.
+    /// When the last round ended, and its rows, until a batch comes without backpressure.
     ended: Option<(i64, usize)>,
     useless_rounds: u32,
     /// Batches left to pass untried.
@@ -154,7 +154,8 @@ impl Consolidating {
             return Ok(());
         }
         let (held, rows) = (take(&mut self.held), take(&mut self.rows));
-        (self.bytes, self.due_ms, self.ended) = (0, i64::MAX, Some((self.ctx.task.now_ms(), rows)));
+        (self.bytes, self.due_ms) = (0, i64::MAX);
+        self.ended.get_or_insert((self.ctx.task.now_ms(), 0)).1 += rows;
         let is_useful = self.emit(held, out)? * SAVED_PART_MIN >= rows;
         self.useless_rounds = if is_useful { 0 } else { self.useless_rounds.saturating_add(1) };
         if let Some(doublings) = self.useless_rounds.checked_sub(USELESS_ROUNDS) {
@@ -168,8 +169,9 @@ impl ColumnarOperator for Consolidating {
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let now_ms = self.ctx.task.now_ms();
         // A task takes no input under backpressure, so this gap is how long the round has occupied later operators.
-        if let Some((ended_ms, rows)) = self.ended.take() {
-            let gap_ms = usize::try_from(now_ms - ended_ms).unwrap_or(0);
+        if let Some((ended_ms, rows)) = self.ended.take_if(|_| !out.is_congested()) {
+            let gap_ms =
+                if self.ctx.task.snapshots.are_taken() { (now_ms - ended_ms).max(0) as usize } else { 0 };
             self.rows_max = ROUND_ROWS.min(rows * BACKPRESSURE_MS / gap_ms.max(BACKPRESSURE_MS / GROWTH));
         }
         if self.held.is_empty() && (self.paused > 0 || batch.len() < BACKLOG_ROWS) {

@@ -82,3 +82,11 @@ fn a_join_skips_states_unless_a_reader_or_a_time_to_live_needs_them() {
     assert!(changes("SET 'table.exec.state.ttl' = '1 h';", join) > all * 9 / 10);
     assert!(changes("", &format!("{join} UNION ALL SELECT * FROM orders")) > all);
 }
+
+#[test]
+fn the_order_of_a_list_does_not_depend_on_the_backlog() {
+    let (orders, query) =
+        (orders(), "SELECT customer, LISTAGG(CAST(MOD(amount, 3) AS STRING)) FROM orders GROUP BY customer");
+    let table = |way: &Way| way.table(&orders.changing, query).unwrap();
+    same_rows(&table(&Way { batch_rows: 100, ..STREAMING }), &table(&STREAMING)).unwrap();
+}

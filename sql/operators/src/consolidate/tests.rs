@@ -75,6 +75,10 @@ fn backpressure_shortens_the_rounds() {
     assert!(rig.take().is_empty());
     rig.push(&["+I 3 30", "+I 4 40"]);
     assert_eq!(rig.take().len(), 4);
+    // A join may emit its next batch at once.
+    rig.ctx.congestion.block();
+    rig.push(&["+I 5 50", "+I 6 60", "+I 7 70", "+I 8 80"]);
+    assert_eq!(rig.take().len(), 4);
 }
 
 #[test]

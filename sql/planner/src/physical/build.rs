@@ -56,7 +56,7 @@ impl Plan {
         let (mut groups, mut errors, merged) = (Groups::default(), Vec::new(), self.merged_tables());
         let (mut senders, letter_scan, is_of_streams) =
             (Senders::default(), self.letter_scan(), self.is_of_streams());
-        let consolidations = self.consolidations();
+        let (consolidations, mut watched) = (self.consolidations(), Vec::new());
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
@@ -173,6 +173,7 @@ impl Plan {
             };
             let rows = if is_of_streams { self.beside_stream(at, rows) } else { rows };
             let rows = if fills[at] { filling(&rows.keep_order(keeps_order), &uid) } else { rows };
+            watched.push(rows.clone());
             let rows =
                 if consolidations[at] { self.consolidated(at, &rows.keep_order(keeps_order)) } else { rows };
             // Each input of a union keeps its own choice.
@@ -183,7 +184,7 @@ impl Plan {
             None => self.finish(env, &streams, (groups, &mut senders), errors)?,
         }
         self.hold_in(env, &streams);
-        self.let_watch(&streams);
+        self.let_watch(&watched);
         Ok(streams.pop().filter(|_| !self.columns().is_empty()))
     }
 

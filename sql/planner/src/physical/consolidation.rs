@@ -18,7 +18,11 @@ use crate::former::Feature;
 fn skips_states(operator: &Operator) -> bool {
     match operator {
         Operator::Join { spec, .. } => spec.cancels && spec.expiry.is_none(),
-        Operator::Group { spec, .. } => matches!(spec.emit, Emit::Changes { .. }),
+        // A retraction removes the oldest equal value, so a row that comes and goes changes the order.
+        Operator::Group { spec, .. } => {
+            matches!(spec.emit, Emit::Changes { .. })
+                && !spec.calls.iter().any(|call| call.function.is_ordered())
+        }
         Operator::Rank(spec) => matches!(spec.emit, Emit::Changes { .. }),
         Operator::Over(plan) => plan.spec.pace == Pace::Changes,
         Operator::DynamicFilter(_) => true,
@@ -36,11 +40,14 @@ impl Plan {
     /// For each node, whether its changes are consolidated.
     pub(super) fn consolidations(&self) -> Vec<bool> {
         let (settings, mut chosen) = (&self.settings, vec![false; self.nodes.len()]);
+        // A program may write the rows of a query at once.
+        let is_written_at_once =
+            self.overwrites_at_once() || self.is_in_program && !self.columns().is_empty();
         if settings.is_batch
             || settings.without_chaining
             || !settings.has(Feature::Optimizer)
             || self.is_of_streams()
-            || self.overwrites_at_once()
+            || is_written_at_once
             || self.nodes.iter().any(|(node, _)| node.ttl(settings) != Ttl::default())
         {
             return chosen;
