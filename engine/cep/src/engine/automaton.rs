@@ -85,7 +85,7 @@ pub struct Automaton {
     pub(super) is_ambiguous: bool,
     /// Whether it is like `A B*? C`: events are adjacent, only one step varies, and a match discards those of its start.
     #[serde(skip)]
-    pub(super) has_one_loop: bool,
+    pub(crate) has_one_loop: bool,
 }
 
 /// Where an event leads a partial match, and which step takes it.

@@ -325,7 +325,11 @@ fn has_one_loop<C>(steps: &[Step<C>]) -> bool {
         is_adjacent && step.group.is_empty() && step.until.is_none()
     };
     let varying = Vec::from_iter(steps.iter().filter(|step| varies(step)));
-    steps.iter().all(is_plain) && matches!(varying[..], [Step { times: Some(Times { max: None, .. }), .. }])
+    // An optional loop with a minimum of two has a gap in its counts.
+    let is_loop = |step: &Step<C>| {
+        step.times.is_some_and(|times| times.max.is_none() && (times.min == 1 || !step.is_optional))
+    };
+    steps.iter().all(is_plain) && matches!(varying[..], [only] if is_loop(only))
 }
 
 impl Automaton {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flott_dataflow::harness::memory::{MemoryKind, MemoryState};
 
 use super::{Event, Letters, finder, matches, rig, state, taken};
+use crate::engine::Automaton;
 use crate::{AfterMatch, Pattern};
 
 fn below(seed: &mut u64, end: u64) -> u64 {
@@ -120,4 +121,13 @@ fn a_reluctant_loop_is_tested_once_for_all_its_starts() {
     assert!(total > 500, "{total} matches prove too little");
     let tests = TESTS.load(Ordering::Relaxed);
     assert!(tests < 16 * events, "{tests} tests of {events} events");
+}
+
+#[test]
+fn a_loop_with_a_gap_in_its_counts_merges_late() {
+    let has_one_loop = |min| {
+        let start = Pattern::<usize>::begin("a").next("b").times_or_more(min).optional().consecutive();
+        Automaton::compile(&start.next("c").after_match(AfterMatch::SkipToNext)).unwrap().0.has_one_loop
+    };
+    assert_eq!([1, 2].map(has_one_loop), [true, false]);
 }
