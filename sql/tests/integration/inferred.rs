@@ -57,6 +57,7 @@ fn what_is_ambiguous_names_the_option_that_settles_it() {
 #[test]
 fn a_file_that_would_lose_rows_is_refused() {
     for (name, content, cause) in [
+        ("a.csv", "a,b,c,,\n1,2,3,7,8\n4,5,6,9,9\n", "csv.skip-lines"),
         ("a.csv", "name,qty\nBob,2\nCy,3\n\nid,x,y\n1,2,3\n2,3,4\n3,4,5\n4,5,6\n", "csv.skip-lines"),
         ("a.csv", "Alice,NA,Paris\nBob,25,Rome\nCy,30,Oslo\n", "csv.header"),
         ("a.csv", "country,2019,2020\nDE,2010,2050\nFR,1999,2100\n", "csv.header"),

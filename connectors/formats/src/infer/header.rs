@@ -79,6 +79,20 @@ pub fn header(records: &[Record], is_promised: bool, may_have_titles: bool) -> R
     let is_header =
         earlier.is_some() || is_promised || judge(candidate, below, &standing).ok_or_else(doubt)?;
     let found = earlier.or(is_header.then_some(full));
+    // Words above numbers are no row, even if they name only some columns.
+    let names_numbers = |record: &&Record| {
+        let is_name = |(at, name): (usize, &String)| {
+            let values = || column(&records[full..], at);
+            !name.trim().is_empty()
+                && !is_missing(name)
+                && values().next().is_some()
+                && !values().any(is_word)
+        };
+        used_width(record) > 1 && has_words(record) && record.iter().enumerate().any(is_name)
+    };
+    if let Some(record) = records[..full].iter().find(names_numbers).filter(|_| found.is_none()) {
+        return Err(may_be_title(record));
+    }
     let may_be_row =
         |record: &Record| used_width(record) > 1 || !is_word(record[0].trim()) && record.len() > 1;
     // A row has numbers or dates where the rows below have them. A title has none, or has them in other places.
