@@ -1,4 +1,4 @@
-//! Drops the rows of a changelog that are soon retracted, before they reach joins and aggregates. It has no state.
+//! Drops the rows of a changelog that are soon retracted, before they reach joins and ranks. It has no state.
 //!
 //! Only a backlog waits, which large batches indicate, and never beyond a barrier or a watermark. Several updates of one row
 //! within the wait become one update.

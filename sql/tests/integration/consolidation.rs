@@ -86,7 +86,8 @@ fn a_join_skips_states_unless_a_reader_or_a_time_to_live_needs_them() {
 #[test]
 fn the_order_of_a_list_does_not_depend_on_the_backlog() {
     let (orders, query) =
-        (orders(), "SELECT customer, LISTAGG(CAST(MOD(amount, 3) AS STRING)) FROM orders GROUP BY customer");
+        (orders(), "SELECT o.amount, list FROM orders o
+         JOIN (SELECT customer, LISTAGG(CAST(MOD(amount, 3) AS STRING)) AS list FROM orders GROUP BY customer) g ON g.customer = o.id");
     let table = |way: &Way| way.table(&orders.changing, query).unwrap();
     same_rows(&table(&Way { batch_rows: 100, ..STREAMING }), &table(&STREAMING)).unwrap();
 }

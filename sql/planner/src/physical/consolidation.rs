@@ -14,19 +14,30 @@ use super::operator::Operator;
 use super::plan::Plan;
 use crate::former::Feature;
 
-/// Whether an operator gives a table from tables, and already skips the states within a batch.
-fn skips_states(operator: &Operator) -> bool {
-    match operator {
-        Operator::Join { spec, .. } => spec.cancels && spec.expiry.is_none(),
-        // A retraction removes the oldest equal value, so a row that comes and goes changes the order.
-        Operator::Group { spec, .. } => {
-            matches!(spec.emit, Emit::Changes { .. })
-                && !spec.calls.iter().any(|call| call.function.is_ordered())
+/// What dropped changes mean to a reader of a node. Of several readers, the last in this order decides.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Reader {
+    /// An aggregate takes a change for about what it costs to drop it.
+    GainsLittle,
+    Gains,
+    NeedsEach,
+}
+
+impl Reader {
+    /// Only an operator that already skips the states within a batch may miss more.
+    fn of(operator: &Operator) -> Self {
+        match operator {
+            // A retraction removes the oldest equal value, so a row that comes and goes changes the order.
+            Operator::Group { spec, .. } if spec.calls.iter().any(|call| call.function.is_ordered()) => {
+                Reader::NeedsEach
+            }
+            Operator::Group { spec, .. } if matches!(spec.emit, Emit::Changes { .. }) => Reader::GainsLittle,
+            Operator::Join { spec, .. } if spec.cancels && spec.expiry.is_none() => Reader::Gains,
+            Operator::Rank(spec) if matches!(spec.emit, Emit::Changes { .. }) => Reader::Gains,
+            Operator::Over(plan) if plan.spec.pace == Pace::Changes => Reader::Gains,
+            Operator::DynamicFilter(_) => Reader::Gains,
+            _ => Reader::NeedsEach,
         }
-        Operator::Rank(spec) => matches!(spec.emit, Emit::Changes { .. }),
-        Operator::Over(plan) => plan.spec.pace == Pace::Changes,
-        Operator::DynamicFilter(_) => true,
-        _ => false,
     }
 }
 
@@ -52,16 +63,15 @@ impl Plan {
         {
             return chosen;
         }
-        // Whether some reader of a node may need each change.
-        let mut is_needed = vec![false; self.nodes.len()];
-        self.roots.iter().for_each(|root| is_needed[*root] = true);
+        let mut readers = vec![Reader::GainsLittle; self.nodes.len()];
+        self.roots.iter().for_each(|root| readers[*root] = Reader::NeedsEach);
         for (at, (node, inputs)) in self.nodes.iter().enumerate().rev() {
-            let needs = match &node.step {
-                Step::Calc { .. } => is_needed[at],
-                Step::Stateful { spec, .. } => !skips_states(spec),
-                _ => true,
+            let reader = match &node.step {
+                Step::Calc { .. } => readers[at],
+                Step::Stateful { spec, .. } => Reader::of(spec),
+                _ => Reader::NeedsEach,
             };
-            inputs.iter().for_each(|input| is_needed[*input] |= needs);
+            inputs.iter().for_each(|input| readers[*input] = readers[*input].max(reader));
         }
         // Whether a node or the calcs before it have been chosen.
         let mut is_done = chosen.clone();
@@ -72,7 +82,7 @@ impl Plan {
                 Step::Calc { .. } => !is_done[inputs[0]],
                 step => matches!(step, Step::Stateful { .. }),
             };
-            chosen[at] = may_follow && !is_needed[at] && is_exact(node);
+            chosen[at] = may_follow && readers[at] == Reader::Gains && is_exact(node);
             is_done[at] = chosen[at] || matches!(node.step, Step::Calc { .. }) && is_done[inputs[0]];
         }
         chosen
