@@ -2,6 +2,7 @@
 # SQL on stored input, beside Apache Flink and DuckDB. Needs Linux, Python 3.10 with pip, and a JDK 17 for Flink.
 #
 #   scripts/sql-bench.sh streams                  jobs as people write them, beside Flink at its fastest
+#   scripts/sql-bench.sh network                  those jobs on two workers, against one process
 #   scripts/sql-bench.sh cliffs --seconds 10      random queries whose cost grows faster than their work
 #   scripts/sql-bench.sh shapes                   ordinary jobs over a shop's data
 #   scripts/sql-bench.sh tpch --queries DIR       DIR is tpch/queries of https://github.com/apache/datafusion-benchmarks
@@ -32,5 +33,5 @@ if [ $# -gt 0 ] && [[ " $* " != *" --help "* && " $* " != *" -h "* ]]; then
 fi
 # The jobs must run in the measured process.
 unset FLOTT_COORDINATOR
-export PYTHONPATH=$TOOLS PATH=$TOOLS/bin:$PATH
+export PYTHONPATH=$TOOLS:$SCRIPTS/../benches/availability PATH=$TOOLS/bin:$PATH
 exec python3 -B "$SCRIPTS/../benches/sql/main.py" --flott "${FLOTT_BIN:-}" --data "$CACHE/sql-bench" "$@"

@@ -100,7 +100,7 @@ lint_python() {
   for folder in benches/{availability,checkpoints,clients,databases,python,sql} examples/apps/* scripts/lib/{gcs,release} tests/{api,runner,soak}; do
     compgen -G "$folder/*.py" >/dev/null || continue
     case $folder in
-      benches/checkpoints | tests/soak) shared=benches/availability:benches/checkpoints ;;
+      benches/checkpoints | benches/sql | tests/soak) shared=benches/availability:benches/checkpoints ;;
       *) shared=examples/apps/common ;;
     esac
     "$checkers/bin/ruff" check --quiet --isolated --no-cache --line-length 140 --target-version py310 --select E,F,W,I,B,UP \

@@ -1,6 +1,7 @@
 """SQL on stored input: Flott beside Apache Flink and DuckDB, in CPU-seconds. Each has one task or thread, unless a suite says otherwise.
 
   streams   27 jobs as people write them, beside Flink at its fastest; their final tables are compared with DuckDB's
+  network   those jobs on two workers, against one process with two tasks; both take a checkpoint a second
   cliffs    random queries whose cost grows faster than their work, with even keys, a hot key, a small budget, and in batch mode
   shapes    ordinary jobs over a shop's data, and their growth from a tenth of the rows
   budget    the cost and the peak memory of those jobs under small state budgets
@@ -40,6 +41,7 @@ from subprocess import check_output
 import cliffs
 import expiry
 import functions
+import network
 import nexmark
 import shop
 import streams
@@ -152,6 +154,22 @@ class Bench:
                 self.fail(job.name, failure)
         if ratios:
             print(f"\n{len(ratios)} streams: {geometric_mean(ratios):.1f} times Flink in the geometric mean, at least {min(ratios):.1f}.")
+
+    def network(self) -> None:
+        folder, ratios = streams.generate(self.args.data, self.args.scale), []
+        workers = self.stack.enter_context(network.two_workers(self.args.flott))
+        heading("work", "one process", "two workers", "ratio")
+        for job in (job for job in streams.JOBS if self.wants(job.name) and not job.is_stateless and not job.is_batch):
+            try:
+                script = streams.script(job, folder)
+                one = median(self.flott.run(script, network.SETTINGS)[0].cpu for _ in range(self.args.runs))
+                two = median(workers.run(script).cpu for _ in range(self.args.runs))
+                ratios.append(one / two)
+                row(job.title, one, two, one / two)
+            except Failure as failure:
+                self.fail(job.name, failure)
+        if ratios:
+            print(f"\n{len(ratios)} streams: {geometric_mean(ratios):.2f} of the rows per CPU-second, at least {min(ratios):.2f}.")
 
     def cliffs(self) -> None:
         seeds, ways = range(*self.args.seeds), list(filter(self.wants, cliffs.WAYS))
@@ -357,7 +375,7 @@ def main() -> bool:
     add("--queries", type=Path, metavar="DIR", help="the query files of patterns, tpch, tpcds or nexmark")
     add("--scale", type=float, default=1, help="the scale factor, or millions of rows; default: 1")
     add("--only", help=f"queries such as q4,q9, jobs of streams.py, ways of cliffs.py, or of {','.join(one.name for one in shop.SHAPES)}")
-    add("--runs", type=int, default=3, help="the cheapest run of Flott and DuckDB counts, in streams the median; default: 3")
+    add("--runs", type=int, default=3, help="the cheapest run of Flott and DuckDB counts, in streams and network the median; default: 3")
     add("--backends", default="hashmap,rocksdb", help="of Flink, in streams; default: hashmap,rocksdb")
     add("--seeds", type=int, nargs=2, default=[0, 500], metavar=("FIRST", "END"), help="of cliffs; default: 0 500")
     add("--seconds", type=float, default=300, help="Flott's time limit; default: 300")

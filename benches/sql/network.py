@@ -1,0 +1,58 @@
+"""Runs a script on a cluster with two workers of one slot each, so that half of all exchanged rows cross a socket."""
+
+import os
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from cluster import Cluster, running
+
+from engines import Cost, Failure, with_settings
+
+SETTINGS = {"parallelism.default": "2", "execution.checkpointing.interval": "1 s", "execution.checkpointing.dir": "file://${WORK}/state"}
+
+
+def cpu_of_tree(process: int) -> float:
+    """With its children, whether they live or have ended."""
+    total = 0.0
+    with suppress(FileNotFoundError, ProcessLookupError):
+        total += sum(map(int, Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[11:15])) / os.sysconf("SC_CLK_TCK")
+        for children in Path(f"/proc/{process}/task").glob("*/children"):
+            total += sum(cpu_of_tree(int(child)) for child in children.read_text().split())
+    return total
+
+
+@dataclass
+class Workers:
+    cluster: Cluster
+
+    def cpu(self) -> float:
+        """Of the three coordinators, the workers, their executors, and the clients that have ended."""
+        servers = (int(file.read_text()) for file in (self.cluster.folder / "log").glob("*.pid"))
+        return sum(map(cpu_of_tree, servers)) + os.times().children_user + os.times().children_system
+
+    def run(self, script: str) -> Cost:
+        with tempfile.TemporaryDirectory(dir=self.cluster.folder) as folder:
+            path = Path(folder) / "job.sql"
+            path.write_text(with_settings(SETTINGS, script).replace("${WORK}", folder))
+            cpu, start = self.cpu(), time.monotonic()
+            try:
+                self.cluster.run(self.cluster.programs / "flott", "sql", "-f", path)
+            except subprocess.SubprocessError as error:
+                raise Failure(str(error)) from error
+            return Cost(self.cpu() - cpu, time.monotonic() - start)
+
+
+@contextmanager
+def two_workers(executable: str) -> Iterator[Workers]:
+    with tempfile.TemporaryDirectory() as programs:
+        Path(programs, "flott").symlink_to(Path(executable).resolve())
+        with running(Path(programs)) as cluster:
+            workers = Workers(cluster)
+            # The first job uploads the executable.
+            workers.run("SELECT COUNT(*) FROM (VALUES (1), (2));")
+            yield workers
