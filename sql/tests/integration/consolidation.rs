@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::process::Command;
 
 use serde_json::json;
 use tempfile::TempDir;
@@ -18,9 +19,9 @@ struct Orders {
 }
 
 /// 300 orders come, change and go.
-fn orders() -> Orders {
+fn orders(steps: usize) -> Orders {
     let (folder, mut live, mut changes) = (tempfile::tempdir().unwrap(), BTreeMap::new(), String::new());
-    for step in 0..CHANGES {
+    for step in 0..steps {
         let id = step * step % 1009 % 300;
         let row = json!({"id": id, "customer": (id + step / 4000) % 40, "amount": step * 31 % 97});
         let (before, after) = (live.remove(&id), (step % 11 > 0).then_some(row));
@@ -57,7 +58,7 @@ fn a_consolidated_backlog_gives_the_batch_result() {
          WHERE place <= 2",
         "SELECT id, SUM(amount) OVER (PARTITION BY customer ORDER BY id) FROM orders WHERE amount > 9",
     ];
-    let orders = orders();
+    let orders = orders(CHANGES);
     check_all("consolidated queries", &queries, |query| {
         let wanted = BATCH.table(&orders.last, query)?;
         in_each_way(query, &[&STREAMING, &Way { name: "2 tasks", tasks: 2, ..STREAMING }], &|way| {
@@ -66,27 +67,34 @@ fn a_consolidated_backlog_gives_the_batch_result() {
     });
 }
 
+/// How many changes a job drops depends on its speed, so this reads the shell's summary of its vertices.
 #[test]
-fn a_join_skips_states_unless_a_reader_or_a_time_to_live_needs_them() {
-    let orders = orders();
-    let changes = |setup: &str, query: &str| {
-        let mut outcomes = STREAMING.execute(&(orders.changing.clone() + setup), query).unwrap().unwrap();
-        outcomes.pop().unwrap().rows.len()
+fn only_jobs_that_may_skip_states_have_the_step() {
+    let orders = orders(20);
+    let has_step = |setup: &str, key: &str, query: &str| {
+        let sink = format!("CREATE TABLE o (id INT, amount INT{key}) WITH ('connector' = 'print');");
+        let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
+            .args(["-e", &format!("{}{setup}{sink} INSERT INTO o {query}", orders.changing)])
+            .env_remove(flott::client::COORDINATOR_VARIABLE)
+            .output()
+            .unwrap();
+        let summary = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && summary.contains("Repair[0]"), "{summary}");
+        summary.contains("Repair[0] -> Consolidate")
     };
-    // The right side never matches.
-    let join = "SELECT o.id, o.amount, k FROM orders o LEFT JOIN (VALUES (-1), (-2)) t (k) ON o.customer = k";
-    let all = changes("", "SELECT * FROM orders");
-    assert!(all > CHANGES * 3 / 2, "{all}");
-    let joined = changes("", join);
-    assert!(joined < all / 4, "{joined} of {all}");
-    assert!(changes("SET 'table.exec.state.ttl' = '1 h';", join) > all * 9 / 10);
-    assert!(changes("", &format!("{join} UNION ALL SELECT * FROM orders")) > all);
+    let join = "SELECT o.id, p.amount FROM orders o JOIN orders p ON o.amount = p.id";
+    assert!(has_step("", "", join));
+    assert!(!has_step("", "", "SELECT id, amount FROM orders"));
+    assert!(!has_step("", "", "SELECT customer, SUM(amount) FROM orders GROUP BY customer"));
+    assert!(!has_step("SET 'table.exec.state.ttl' = '1 h';", "", join));
+    // This sink is written at once.
+    assert!(!has_step("", ", PRIMARY KEY (id) NOT ENFORCED", join));
 }
 
 #[test]
 fn the_order_of_a_list_does_not_depend_on_the_backlog() {
     let (orders, query) =
-        (orders(), "SELECT o.amount, list FROM orders o
+        (orders(CHANGES), "SELECT o.amount, list FROM orders o
          JOIN (SELECT customer, LISTAGG(CAST(MOD(amount, 3) AS STRING)) AS list FROM orders GROUP BY customer) g ON g.customer = o.id");
     let table = |way: &Way| way.table(&orders.changing, query).unwrap();
     same_rows(&table(&Way { batch_rows: 100, ..STREAMING }), &table(&STREAMING)).unwrap();
