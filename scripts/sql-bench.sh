@@ -33,5 +33,5 @@ if [ $# -gt 0 ] && [[ " $* " != *" --help "* && " $* " != *" -h "* ]]; then
 fi
 # The jobs must run in the measured process.
 unset FLOTT_COORDINATOR
-export PYTHONPATH=$TOOLS:$SCRIPTS/../benches/availability PATH=$TOOLS/bin:$PATH
+export PYTHONPATH=$TOOLS:$SCRIPTS/../benches/availability:$SCRIPTS/../benches/checkpoints PATH=$TOOLS/bin:$PATH
 exec python3 -B "$SCRIPTS/../benches/sql/main.py" --flott "${FLOTT_BIN:-}" --data "$CACHE/sql-bench" "$@"

@@ -5,25 +5,16 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import Cluster, running
+import processes
+from cluster import Cluster, running, wait
 
 from engines import Cost, Failure, with_settings
 
 SETTINGS = {"parallelism.default": "2", "execution.checkpointing.interval": "1 s", "execution.checkpointing.dir": "file://${WORK}/state"}
-
-
-def cpu_of_tree(process: int) -> float:
-    """With its children, whether they live or have ended."""
-    total = 0.0
-    with suppress(FileNotFoundError, ProcessLookupError):
-        total += sum(map(int, Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[11:15])) / os.sysconf("SC_CLK_TCK")
-        for children in Path(f"/proc/{process}/task").glob("*/children"):
-            total += sum(cpu_of_tree(int(child)) for child in children.read_text().split())
-    return total
 
 
 @dataclass
@@ -32,8 +23,11 @@ class Workers:
 
     def cpu(self) -> float:
         """Of the three coordinators, the workers, their executors, and the clients that have ended."""
-        servers = (int(file.read_text()) for file in (self.cluster.folder / "log").glob("*.pid"))
-        return sum(map(cpu_of_tree, servers)) + os.times().children_user + os.times().children_system
+        servers = [int(file.read_text()) for file in (self.cluster.folder / "log").glob("*.pid")]
+        # The executors of a job end with it, and their workers then have their time.
+        wait(lambda: not processes.children(servers, zombies=True))
+        of_servers = sum(processes.cpu_seconds(server) + processes.reaped_cpu_seconds(server) for server in servers)
+        return of_servers + os.times().children_user + os.times().children_system
 
     def run(self, script: str) -> Cost:
         with tempfile.TemporaryDirectory(dir=self.cluster.folder) as folder:
@@ -44,7 +38,8 @@ class Workers:
                 self.cluster.run(self.cluster.programs / "flott", "sql", "-f", path)
             except subprocess.SubprocessError as error:
                 raise Failure(str(error)) from error
-            return Cost(self.cpu() - cpu, time.monotonic() - start)
+            seconds = time.monotonic() - start
+            return Cost(self.cpu() - cpu, seconds)
 
 
 @contextmanager
