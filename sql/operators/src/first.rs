@@ -45,7 +45,7 @@ impl Spec for FirstRow {
             lasting: RecordTable::open(ctx, "waiting", &budget)?,
             expires: ttl.of(0).is_some(),
             saved: Maxima::open(ctx, "waiting.used".into(), &mut expired)?,
-            deadlines: Deadlines::open(ctx, "firsts")?,
+            deadlines: Deadlines::bundling(ctx, "firsts")?,
             output: Output::new(&self.output),
         };
         if operator.expires != (expired != [0]) {

@@ -82,7 +82,8 @@ impl Spec for Process {
 
 impl Keyed {
     fn open(ctx: &OperatorContext) -> Result<Self> {
-        let mut timers = [TimeLog::open(ctx, "event.timers")?, TimeLog::open(ctx, "processing.timers")?];
+        let mut timers =
+            [TimeLog::bundling(ctx, "event.timers")?, TimeLog::bundling(ctx, "processing.timers")?];
         timers.iter_mut().for_each(|log| log.page_bytes = 32 << 10);
         let values = RecordTable::open(ctx, "values", &Budget::default())?;
         Ok(Keyed { values, timers, clock: Clock::open(ctx)? })

@@ -1,5 +1,7 @@
 //! The state of an operator in a snapshot, as rows. Each operator's module has the view of its own format.
 
+use std::collections::BTreeMap;
+
 use arrow_array::ArrayRef;
 use flott_dataflow::codec::decode_value;
 use flott_dataflow::columnar::{ChangeBatch, RowKind, key_hashes};
@@ -7,9 +9,9 @@ use flott_dataflow::state::rows::group_of;
 use flott_schema::Result;
 use flott_types::Type;
 
-use crate::row::token::{skip_value, take_int};
+use crate::row::token::skip_value;
 use crate::row::{Encoder, Output};
-use crate::state::{partition_key, split_group, split_stamp};
+use crate::state::{bundles_of, partition_key, position_of, split_group, split_stamp, unbundle};
 
 const BATCH_ROWS: usize = 1024;
 const BATCH_BYTES: usize = 4 << 20;
@@ -139,9 +141,24 @@ impl KeyGroup<'_> {
         Ok(found)
     }
 
-    /// Visits the chunks of a time log, each with its time.
+    /// Visits the chunks of a time log in order, each with its time.
     pub(crate) fn chunks(&self, table: &str, mut visit: impl FnMut(i64, &[u8]) -> Result<()>) -> Result<()> {
-        self.stored.scan(table, self.number, &[], &mut |mut key, chunk| visit(take_int(&mut key), chunk))
+        let mut bundled = BTreeMap::new();
+        self.stored.scan(&bundles_of(table), self.number, &[], &mut |key, bundle| {
+            bundled.extend(
+                unbundle(position_of(key), bundle).map(|(position, chunk)| (position, chunk.to_vec())),
+            );
+            Ok(())
+        })?;
+        let mut bundled = bundled.into_iter().peekable();
+        self.stored.scan(table, self.number, &[], &mut |key, chunk| {
+            let position = position_of(key);
+            while let Some(((time, _), chunk)) = bundled.next_if(|(other, _)| *other < position) {
+                visit(time, &chunk)?;
+            }
+            visit(position.0, chunk)
+        })?;
+        bundled.try_for_each(|((time, _), chunk)| visit(time, &chunk))
     }
 
     pub(crate) fn wants(&self, key: &[u8]) -> bool {

@@ -14,7 +14,7 @@ use super::accumulators::Accumulators;
 use super::function::Call;
 use crate::row::token::put_int;
 use crate::row::{Encoder, Values, is_added};
-use crate::state::{Budget, Deadlines, KeyList, RecordTable};
+use crate::state::{Budget, Deadlines, Emit, KeyList, RecordTable};
 
 const PAGE_BITS: u32 = 13;
 const PAGE: usize = 1 << PAGE_BITS;
@@ -65,6 +65,7 @@ impl Distinct {
         ctx: &OperatorContext,
         (column, calls): (usize, Vec<usize>),
         retracts: bool,
+        emit: Emit,
         budget: &Budget,
     ) -> Result<Self> {
         let name = format!("distinct-{}", calls[0]);
@@ -73,7 +74,7 @@ impl Distinct {
             calls,
             retracts,
             seen: RecordTable::open(ctx, &name, budget)?,
-            deadlines: Deadlines::open(ctx, &name)?,
+            deadlines: Deadlines::of_results(ctx, &name, emit)?,
         })
     }
 

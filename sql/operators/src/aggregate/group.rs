@@ -116,7 +116,7 @@ impl Group {
             groups,
             distinct: distinct
                 .into_iter()
-                .map(|one| Distinct::open(ctx, one, self.retracts, &budget))
+                .map(|one| Distinct::open(ctx, one, self.retracts, self.emit, &budget))
                 .collect::<Result<_>>()?,
             extremes: Extremes::open_all(ctx, self, &budget, ttl_ms)?,
             states: Stored::open(ctx, OpenCalls::of_groups(&accumulators, self.retracts)?, &budget)?,
@@ -124,7 +124,7 @@ impl Group {
             expires: ttl_ms.is_some(),
             saved: Maxima::open(ctx, "groups.generation".into(), &mut generation)?,
             generation,
-            deadlines: Deadlines::open(ctx, "groups")?,
+            deadlines: Deadlines::of_results(ctx, "groups", self.emit)?,
             clock: Clock::open(ctx)?,
             output: Output::new(&self.output),
             global: match Keys::global_group(ctx) {

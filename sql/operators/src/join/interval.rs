@@ -69,7 +69,7 @@ impl Interval {
             })
         };
         let timers = |name: &str| -> Result<_> {
-            Ok([Deadlines::open(ctx, name)?, Deadlines::open(ctx, &format!("{name}.more"))?])
+            Ok([Deadlines::bundling(ctx, name)?, Deadlines::bundling(ctx, &format!("{name}.more"))?])
         };
         Ok(Interval {
             shape: shape.clone(),

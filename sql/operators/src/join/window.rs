@@ -1,4 +1,7 @@
-//! Joins the rows of a window when it closes: a hash join per key group, built on the smaller side.
+//! Joins the rows of a window when it closes: a hash join, built on the smaller side.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::OperatorContext;
@@ -11,6 +14,9 @@ use crate::row::token::{pairs, put_bytes, take_bytes};
 use crate::row::{BATCH_ROWS, Encoder, Output};
 use crate::state::{Clock, Emit, Keys, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
+
+/// Windows and key groups are joined together until their rows have this size.
+const TOGETHER_BYTES: usize = 64 << 10;
 
 /// Both inputs are insert-only. With [`Emit::AtEnd`] the whole input is one window.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,7 +47,7 @@ struct Firing {
 
 impl Spec for WindowJoin {
     fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        let rows = [TimeLog::open(ctx, "left")?, TimeLog::open(ctx, "right")?];
+        let rows = [TimeLog::bundling(ctx, "left")?, TimeLog::bundling(ctx, "right")?];
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
             spec: self.clone(),
@@ -54,14 +60,29 @@ impl Spec for WindowJoin {
 
 impl Joining {
     fn begin(&mut self, watermark: i64) -> Result<Option<Firing>> {
-        let firsts = self
-            .rows
-            .iter()
-            .flat_map(|log| self.clock.groups().filter_map(|group| Some((log.first(group)?, group))));
-        let Some((time, group)) = firsts.min().filter(|(time, _)| *time <= watermark) else {
-            return Ok(None);
+        let due_of = |rows: &[TimeLog; 2], group| {
+            let first = rows.iter().filter_map(|log| log.first(group)).min();
+            first.filter(|time| *time <= watermark).map(|time| Reverse((time, group)))
         };
-        let (mut pages, mut bytes) = ([Vec::new(), Vec::new()], [0, 0]);
+        let mut due =
+            BinaryHeap::from_iter(self.clock.groups().filter_map(|group| due_of(&self.rows, group)));
+        let Some(Reverse((mut time, mut group))) = due.pop() else { return Ok(None) };
+        // The key includes the window, so small windows are joined together.
+        let mut firsts = [Vec::new(), Vec::new()];
+        loop {
+            for (log, page) in self.rows.iter_mut().zip(&mut firsts) {
+                log.take_into(group, time, page)?;
+            }
+            let next = due_of(&self.rows, group);
+            if next == Some(Reverse((time, group))) || firsts[0].len() + firsts[1].len() >= TOGETHER_BYTES {
+                break;
+            }
+            due.extend(next);
+            let Some(Reverse(next)) = due.pop() else { break };
+            (time, group) = next;
+        }
+        let mut bytes = firsts.each_ref().map(Vec::len);
+        let mut pages = firsts.map(|page| Vec::from_iter(Some(page).filter(|page| !page.is_empty())));
         let smaller = loop {
             let side = usize::from(bytes[1] <= bytes[0]);
             let page = self.rows[side].take(group, time)?;

@@ -36,7 +36,7 @@ struct Recognizing {
 
 impl Spec for Recognize {
     fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        let mut timers = TimeLog::open(ctx, "matches.timers")?;
+        let mut timers = TimeLog::bundling(ctx, "matches.timers")?;
         // The states of a page of keys are in memory together.
         timers.page_bytes = 32 << 10;
         Ok(Box::new(Recognizing {

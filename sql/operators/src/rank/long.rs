@@ -88,7 +88,7 @@ impl LongTops {
             former_bags: FormerBags::open(ctx, "rows")?,
             saved: Maxima::open(ctx, "rows.arrived".into(), &mut arrived)?,
             arrived,
-            deadlines: Deadlines::open(ctx, "tops")?,
+            deadlines: Deadlines::of_results(ctx, "tops", spec.emit)?,
             clock: Clock::open(ctx)?,
             changelog,
             items: Items::default(),

@@ -33,7 +33,7 @@ impl ShortTops {
             tops: RecordTable::open(ctx, "tops", &Budget::default().expiring(ttl_ms))?,
             former_bags: FormerBags::open(ctx, "rows")?,
             repeats: ttl_ms.is_some() && spec.limit == 1,
-            deadlines: Deadlines::open(ctx, "tops")?,
+            deadlines: Deadlines::of_results(ctx, "tops", spec.emit)?,
             clock: Clock::open(ctx)?,
             output: Output::new(&spec.output),
             number: Vec::new(),

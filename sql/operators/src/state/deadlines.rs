@@ -58,8 +58,23 @@ impl Emit {
 pub struct Deadlines(TimeLog);
 
 impl Deadlines {
+    /// For timers that share few times.
     pub fn open(ctx: &OperatorContext, table: &str) -> Result<Self> {
-        let mut log = TimeLog::open(ctx, &format!("{table}.timers"))?;
+        Self::open_as(ctx, table, false)
+    }
+
+    /// See [`TimeLog::bundling`].
+    pub fn bundling(ctx: &OperatorContext, table: &str) -> Result<Self> {
+        Self::open_as(ctx, table, true)
+    }
+
+    /// For the keys of an operator that may emit them at a watermark.
+    pub fn of_results(ctx: &OperatorContext, table: &str, emit: Emit) -> Result<Self> {
+        Self::open_as(ctx, table, matches!(emit, Emit::AtWatermark { .. }))
+    }
+
+    fn open_as(ctx: &OperatorContext, table: &str, bundles: bool) -> Result<Self> {
+        let mut log = TimeLog::open_as(ctx, &format!("{table}.timers"), bundles)?;
         // The values of a page of keys are in memory together.
         log.page_bytes = 32 << 10;
         Ok(Deadlines(log))

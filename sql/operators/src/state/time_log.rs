@@ -1,10 +1,14 @@
 //! Bytes that are appended under a time and read when it comes: timers, window slices, buffered rows.
 //!
-//! Items of one time and key group are stored together in chunks, so they cost the backend no key each.
+//! The items of one time and key group form a chunk. Chunks stay in memory until a barrier comes or memory is full.
+//! Then a large chunk becomes a row of the backend, and small ones share a row, a *bundle*.
 
-use std::ops::{ControlFlow, RangeInclusive};
+mod bundle;
+#[cfg(test)]
+mod tests;
 
-use hashbrown::HashMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::{Bound, ControlFlow, RangeInclusive};
 
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::state::OrderedRows;
@@ -12,85 +16,218 @@ use flott_schema::Result;
 
 use super::stored::{Maxima, open_ordered};
 use crate::row::token::{put_int, take_int};
+pub use bundle::{bundles_of, unbundle};
 
 const CHUNK_BYTES: usize = 16 << 10;
-const OPEN_BYTES_MAX: usize = 1 << 20;
+/// The chunks in memory take a share of the operator's budget, within these bounds.
+const MEMORY_BYTES: RangeInclusive<usize> = 1 << 20..=4 << 20;
+const MEMORY_SHARE: usize = 16;
+/// So many bundles of each key group fit in memory together.
+const BUNDLES_IN_MEMORY: usize = 4;
+/// Fewer chunks save little, and would be written again when the first is read.
+const BUNDLED_MIN: usize = 4;
 /// Each page seeks in every file of the backend. A row takes at least two bytes, so a page fits one batch.
 const PAGE_BYTES: usize = 1 << 20;
 /// Memory of a chunk besides its contents.
 const OVERHEAD_BYTES: usize = 64;
 
+/// The time of a chunk and its sequence number. Chunks are read in this order.
+pub type Position = (i64, i64);
+type Chunk = (Position, Vec<u8>);
+/// The sequence number of a chunk that was never stored, and so may still grow.
+const OPEN: i64 = i64::MAX;
+
 pub struct TimeLog {
     chunks: OrderedRows,
-    open: HashMap<(u16, i64), Vec<u8>>,
-    open_bytes: usize,
-    pub page_bytes: usize,
+    bundles: OrderedRows,
+    lanes: Vec<Lane>,
     /// The earliest time of each key group.
     first: Vec<Option<i64>>,
-    /// No chunk of a key group is below this key. Without it, each page would step over all chunks removed before.
-    floors: Vec<Vec<u8>>,
+    memory_bytes: usize,
+    memory_bytes_max: usize,
+    /// The memory of a bundle's chunks. Zero if the log makes no bundles.
+    bundle_bytes_max: usize,
+    pub page_bytes: usize,
     sequence: i64,
     saved: Maxima,
 }
 
-/// Stored keys with their chunks.
-type Page = Vec<(Vec<u8>, Vec<u8>)>;
+/// The chunks of one key group. Each is in memory, a row of `chunks`, or in a bundle.
+#[derive(Clone, Default)]
+struct Lane {
+    memory: BTreeMap<Position, Vec<u8>>,
+    /// The first row of `chunks`. A scan from an earlier key would step over all that were removed.
+    stored: Option<Position>,
+    /// The first row of `bundles`, which has the time of its first chunk.
+    bundled: Option<Position>,
+    /// The latest time that was read. Chunks up to it get into no bundle, since overlapping windows read them often.
+    reached: Option<i64>,
+}
 
-fn key_of(time: i64) -> Vec<u8> {
+fn key_of((time, sequence): Position, group: u16) -> Vec<u8> {
     let mut key = Vec::with_capacity(24);
     put_int(time, &mut key);
+    put_int(sequence, &mut key);
+    key.extend_from_slice(&group.to_be_bytes());
     key
 }
 
+pub fn position_of(mut key: &[u8]) -> Position {
+    (take_int(&mut key), take_int(&mut key))
+}
+
+fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
+    one.into_iter().chain(other).min()
+}
+
+/// About `bytes` of the rows at some positions, and the position that follows them.
+fn page(
+    rows: &OrderedRows,
+    group: u16,
+    (from, until): (Position, i64),
+    bytes: usize,
+) -> Result<(VecDeque<Chunk>, Option<Position>)> {
+    let (mut page, mut left, mut next) = (VecDeque::new(), bytes, None);
+    rows.scan(group, &[], &key_of(from, group), |key, chunk| {
+        let position = position_of(key);
+        if left == 0 || position.0 > until {
+            next = Some(position);
+            return Ok(ControlFlow::Break(()));
+        }
+        left = left.saturating_sub(chunk.len() + OVERHEAD_BYTES);
+        page.push_back((position, chunk.to_vec()));
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok((page, next))
+}
+
 impl TimeLog {
+    /// For a log whose chunks are large.
     pub fn open(ctx: &OperatorContext, name: &str) -> Result<Self> {
+        Self::open_as(ctx, name, false)
+    }
+
+    /// For a log that may have many times with few items each.
+    pub fn bundling(ctx: &OperatorContext, name: &str) -> Result<Self> {
+        Self::open_as(ctx, name, true)
+    }
+
+    pub(super) fn open_as(ctx: &OperatorContext, name: &str, bundles: bool) -> Result<Self> {
         let (groups, mut sequence) = (ctx.task.key_groups(), [0]);
+        let chunks = open_ordered(ctx, name)?;
+        let share =
+            ctx.state.as_ref().filter(|_| bundles).map_or(0, |state| state.budget_bytes() / MEMORY_SHARE);
+        let memory_bytes_max = share.clamp(*MEMORY_BYTES.start(), *MEMORY_BYTES.end());
+        let lane_bytes = memory_bytes_max / (groups.end - groups.start).max(1) as usize;
         let mut log = TimeLog {
-            chunks: open_ordered(ctx, name)?,
-            open: HashMap::new(),
-            open_bytes: 0,
-            page_bytes: PAGE_BYTES,
+            chunks,
+            bundles: if bundles { open_ordered(ctx, &bundles_of(name))? } else { OrderedRows::default() },
+            lanes: vec![Lane::default(); groups.end as usize],
             first: vec![None; groups.end as usize],
-            floors: vec![Vec::new(); groups.end as usize],
+            memory_bytes: 0,
+            memory_bytes_max,
+            bundle_bytes_max: if bundles { CHUNK_BYTES.min(lane_bytes / BUNDLES_IN_MEMORY) } else { 0 },
+            page_bytes: PAGE_BYTES,
             saved: Maxima::open(ctx, format!("{name}.sequence"), &mut sequence)?,
             sequence: sequence[0],
         };
-        for group in groups.start..groups.end {
-            log.first[group as usize] =
-                log.page(group as u16, &[], None)?.1.map(|key| take_int(&mut &key[..]));
+        for group in groups.start as u16..groups.end as u16 {
+            let first = |rows| page(rows, group, ((i64::MIN, i64::MIN), i64::MAX), 0).map(|(_, first)| first);
+            let lane = &mut log.lanes[usize::from(group)];
+            (lane.stored, lane.bundled) = (first(&log.chunks)?, first(&log.bundles)?);
+            log.find_first(group);
         }
         Ok(log)
+    }
+
+    fn find_first(&mut self, group: u16) {
+        let lane = &self.lanes[usize::from(group)];
+        let first = earlier(lane.memory.keys().next().copied(), earlier(lane.stored, lane.bundled));
+        self.first[usize::from(group)] = first.map(|(time, _)| time);
     }
 
     /// Appends what `write` adds.
     #[inline]
     pub fn push(&mut self, group: u16, time: i64, write: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
-        let chunk = self.open.entry((group, time)).or_insert_with(|| {
+        let memory = &mut self.lanes[usize::from(group)].memory;
+        let chunk = memory.entry((time, OPEN)).or_insert_with(|| {
             let first = &mut self.first[usize::from(group)];
-            if first.is_none_or(|first| time < first) {
-                *first = Some(time);
-                self.floors[usize::from(group)].clear();
-            }
-            self.open_bytes += OVERHEAD_BYTES;
+            *first = earlier(*first, Some(time));
+            self.memory_bytes += OVERHEAD_BYTES;
             Vec::new()
         });
         let before = chunk.len();
         write(chunk);
-        self.open_bytes += chunk.len() - before;
-        if chunk.len() >= CHUNK_BYTES || self.open_bytes >= OPEN_BYTES_MAX { self.seal() } else { Ok(()) }
+        self.memory_bytes += chunk.len() - before;
+        if chunk.len() >= CHUNK_BYTES
+            && let Some(chunk) = memory.remove(&(time, OPEN))
+        {
+            self.memory_bytes -= chunk.len() + OVERHEAD_BYTES;
+            self.sequence += 1;
+            self.store(group, ((time, self.sequence), chunk))?;
+        }
+        if self.memory_bytes >= self.memory_bytes_max { self.seal() } else { Ok(()) }
     }
 
+    fn store(&mut self, group: u16, (position, chunk): Chunk) -> Result<()> {
+        let stored = &mut self.lanes[usize::from(group)].stored;
+        *stored = earlier(*stored, Some(position));
+        self.chunks.set(group, &key_of(position, group), Some(chunk))
+    }
+
+    /// Stores and removes chunks that follow each other.
+    fn store_together(&mut self, group: u16, chunks: &mut Vec<Chunk>) -> Result<()> {
+        if chunks.len() < BUNDLED_MIN {
+            return chunks.drain(..).try_for_each(|chunk| self.store(group, chunk));
+        }
+        self.sequence += 1;
+        let (position, bundled) =
+            ((chunks[0].0.0, self.sequence), &mut self.lanes[usize::from(group)].bundled);
+        *bundled = earlier(*bundled, Some(position));
+        self.bundles.set(group, &key_of(position, group), Some(bundle::bundle(position, chunks.drain(..))))
+    }
+
+    /// Stores all chunks that are in memory.
     fn seal(&mut self) -> Result<()> {
-        if std::mem::take(&mut self.open_bytes) == 0 {
+        if std::mem::take(&mut self.memory_bytes) == 0 {
             return Ok(());
         }
         self.sequence += 1;
-        self.open.drain().try_for_each(|((group, time), chunk)| {
-            let mut key = key_of(time);
-            put_int(self.sequence, &mut key);
-            key.extend_from_slice(&group.to_be_bytes());
-            self.chunks.set(group, &key, Some(chunk))
-        })
+        let (newest, mut small) = (self.sequence, Vec::new());
+        for group in 0..self.lanes.len() as u16 {
+            let lane = &mut self.lanes[usize::from(group)];
+            let (reached, mut small_bytes) = (lane.reached, 0);
+            for ((time, sequence), chunk) in std::mem::take(&mut lane.memory) {
+                let (bytes, chunk) = (chunk.len() + OVERHEAD_BYTES, ((time, sequence.min(newest)), chunk));
+                if Some(time) <= reached || bytes > self.bundle_bytes_max / BUNDLED_MIN {
+                    self.store(group, chunk)?;
+                    continue;
+                }
+                if small_bytes + bytes > self.bundle_bytes_max {
+                    self.store_together(group, &mut small)?;
+                    small_bytes = 0;
+                }
+                small.push(chunk);
+                small_bytes += bytes;
+            }
+            self.store_together(group, &mut small)?;
+        }
+        Ok(())
+    }
+
+    /// Moves the chunks of a key group's first bundle to memory.
+    fn load_bundle(&mut self, group: u16, from: Position) -> Result<()> {
+        let (found, lane) =
+            (page(&self.bundles, group, (from, from.0), 1)?, &mut self.lanes[usize::from(group)]);
+        lane.bundled = found.1;
+        for (position, bundle) in found.0 {
+            for (position, chunk) in unbundle(position, &bundle) {
+                self.memory_bytes += chunk.len() + OVERHEAD_BYTES;
+                lane.memory.insert(position, chunk.to_vec());
+            }
+            self.bundles.set(group, &key_of(position, group), None)?;
+        }
+        Ok(())
     }
 
     pub fn first(&self, group: u16) -> Option<i64> {
@@ -105,22 +242,6 @@ impl TimeLog {
             .map(|group| group as u16)
     }
 
-    /// Some chunks from a key on and up to a time, and the key that follows them.
-    fn page(&mut self, group: u16, from: &[u8], until: Option<i64>) -> Result<(Page, Option<Vec<u8>>)> {
-        self.seal()?;
-        let (mut page, mut bytes, mut next) = (Vec::new(), 0, None);
-        self.chunks.scan(group, &[], from, |key, chunk| {
-            if bytes >= self.page_bytes || Some(take_int(&mut &*key)) > until {
-                next = Some(key.to_vec());
-                return Ok(ControlFlow::Break(()));
-            }
-            bytes += chunk.len() + OVERHEAD_BYTES;
-            page.push((key.to_vec(), chunk.to_vec()));
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok((page, next))
-    }
-
     /// Visits the chunks of some times until `visit` returns `false` after a page. Visited chunks up to the
     /// time `remove` are deleted.
     pub fn read(
@@ -130,44 +251,70 @@ impl TimeLog {
         remove: Option<i64>,
         mut visit: impl FnMut(&[u8]) -> Result<bool>,
     ) -> Result<()> {
-        let Some(first) = self.first(group).filter(|first| first <= times.end()) else { return Ok(()) };
-        let mut kept = Some(first).filter(|first| first < times.start());
-        let floor = self.floors[usize::from(group)].clone();
-        let (mut from, mut goes_on) = (key_of(first.max(*times.start())).max(floor), true);
+        if self.first(group).is_none_or(|first| first > *times.end()) {
+            return Ok(());
+        }
+        let (mut after, until) = ((*times.start(), i64::MIN), *times.end());
+        let (mut bytes, mut goes_on) = (0, true);
+        let mut stored = StoredChunks::after(&self.lanes[usize::from(group)], after);
         loop {
-            let (page, next) = self.page(group, &from, Some(*times.end()))?;
-            for (key, chunk) in page {
+            let lane = &mut self.lanes[usize::from(group)];
+            let in_memory = lane.memory.range((Bound::Excluded(after), Bound::Unbounded)).next();
+            let next = earlier(in_memory.map(|(position, _)| *position), stored.next());
+            let time = earlier(next, lane.bundled).map(|(time, _)| time);
+            let is_page_full = bytes >= self.page_bytes;
+            let Some(time) = time.filter(|time| *time <= until && (goes_on || !is_page_full)) else { break };
+            (lane.reached, bytes) = (lane.reached.max(Some(time)), if is_page_full { 0 } else { bytes });
+            if let Some(bundled) = lane.bundled.filter(|bundled| bundled.0 == time) {
+                self.load_bundle(group, bundled)?;
+                if self.memory_bytes >= self.memory_bytes_max {
+                    self.lanes[usize::from(group)].stored = stored.first();
+                    self.seal()?;
+                    stored = StoredChunks::after(&self.lanes[usize::from(group)], after);
+                }
+            } else if let Some((&position, chunk)) =
+                in_memory.filter(|(position, _)| Some(**position) == next)
+            {
+                goes_on &= visit(chunk)?;
+                (after, bytes) = (position, bytes + chunk.len() + OVERHEAD_BYTES);
+                if Some(time) <= remove {
+                    self.memory_bytes -= chunk.len() + OVERHEAD_BYTES;
+                    lane.memory.remove(&position);
+                }
+            } else if let Some((position, chunk)) = stored.page.pop_front() {
                 goes_on &= visit(&chunk)?;
-                match Some(take_int(&mut &key[..])) {
-                    time if time <= remove => self.chunks.set(group, &key, None)?,
-                    time => kept = kept.or(time),
+                (after, bytes) = (position, bytes + chunk.len() + OVERHEAD_BYTES);
+                if Some(time) <= remove {
+                    self.chunks.set(group, &key_of(position, group), None)?;
+                } else {
+                    stored.kept = stored.kept.or(Some(position));
                 }
-            }
-            let next_time = next.as_ref().map(|key| take_int(&mut &key[..]));
-            match next {
-                Some(next) if goes_on && next_time <= Some(*times.end()) => from = next,
-                next => {
-                    if kept.is_none() {
-                        self.floors[usize::from(group)] = next.unwrap_or_default();
-                    }
-                    self.first[usize::from(group)] = kept.or(next_time);
-                    return Ok(());
-                }
+            } else if let Some(from) = stored.unread {
+                (stored.page, stored.unread) =
+                    page(&self.chunks, group, (from, until), self.page_bytes - bytes)?;
             }
         }
+        self.lanes[usize::from(group)].stored = stored.first();
+        self.find_first(group);
+        Ok(())
     }
 
     /// Converts all chunks.
     pub fn rewrite(&mut self, convert: impl Fn(&[u8], &mut Vec<u8>)) -> Result<()> {
         for group in 0..self.first.len() as u16 {
-            let mut next = self.first(group).map(key_of);
+            // Chunks that were read are stored one by one.
+            self.read(group, i64::MIN..=i64::MAX, None, |_| Ok(true))?;
+            self.seal()?;
+            let lane = &mut self.lanes[usize::from(group)];
+            lane.reached = None;
+            let mut next = lane.stored;
             while let Some(from) = next {
-                let page;
-                (page, next) = self.page(group, &from, Some(i64::MAX))?;
-                for (key, chunk) in page {
+                let chunks;
+                (chunks, next) = page(&self.chunks, group, (from, i64::MAX), self.page_bytes)?;
+                for (position, chunk) in chunks {
                     let mut new = Vec::new();
                     convert(&chunk, &mut new);
-                    self.chunks.set(group, &key, Some(new))?;
+                    self.chunks.set(group, &key_of(position, group), Some(new))?;
                 }
             }
         }
@@ -177,53 +324,56 @@ impl TimeLog {
     /// Removes and returns a page of the earliest items up to a time.
     pub fn take(&mut self, group: u16, until: i64) -> Result<Vec<u8>> {
         let mut items = Vec::new();
+        self.take_into(group, until, &mut items).map(|_| items)
+    }
+
+    /// Like [`Self::take`], but appends the items. Returns their bytes.
+    pub fn take_into(&mut self, group: u16, until: i64, items: &mut Vec<u8>) -> Result<usize> {
+        let before = items.len();
         self.read(group, i64::MIN..=until, Some(until), |chunk| {
             items.extend_from_slice(chunk);
             Ok(false)
         })?;
-        Ok(items)
+        Ok(items.len() - before)
     }
 
     /// To be called before pushing during a snapshot; see [`OrderedRows::hold`].
     pub fn hold(&mut self) {
         self.chunks.hold();
+        self.bundles.hold();
     }
 
     pub fn freeze(&mut self) -> Result<()> {
         self.hold();
         self.seal()?;
         self.chunks.freeze();
+        self.bundles.freeze();
         self.saved.save(&[self.sequence])
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// How far a read has come in the rows of `chunks`.
+struct StoredChunks {
+    /// The first that was passed, and stays.
+    kept: Option<Position>,
+    page: VecDeque<Chunk>,
+    /// No row after the page is before this.
+    unread: Option<Position>,
+}
 
-    #[test]
-    fn pages_start_after_removed_chunks_and_miss_no_later_push() {
-        let mut log = TimeLog {
-            chunks: OrderedRows::default(),
-            open: HashMap::new(),
-            open_bytes: 0,
-            page_bytes: 1,
-            first: vec![None],
-            floors: vec![Vec::new()],
-            sequence: 0,
-            saved: Maxima::default(),
-        };
-        let push =
-            |log: &mut TimeLog, time, byte| log.push(0, time, |to| to.extend([byte; CHUNK_BYTES])).unwrap();
-        let take = |log: &mut TimeLog| log.take(0, 9).unwrap().pop();
-        (1..=3).for_each(|byte| push(&mut log, 5, byte));
-        assert_eq!(take(&mut log), Some(1));
-        // Stands for a tombstone, which the next page must not visit.
-        log.chunks.set(0, &key_of(5), Some(vec![0])).unwrap();
-        assert_eq!(take(&mut log), Some(2));
-        log.chunks.set(0, &key_of(5), None).unwrap();
-        push(&mut log, 5, 4);
-        push(&mut log, 4, 5);
-        assert_eq!([(); 4].map(|()| take(&mut log)), [Some(5), Some(3), Some(4), None]);
+impl StoredChunks {
+    fn after(lane: &Lane, (time, sequence): Position) -> Self {
+        let from = (time, sequence.saturating_add(1));
+        let (kept, unread) =
+            (lane.stored.filter(|first| *first < from), lane.stored.map(|first| first.max(from)));
+        StoredChunks { kept, page: VecDeque::new(), unread }
+    }
+
+    fn next(&self) -> Option<Position> {
+        self.page.front().map(|(position, _)| *position).or(self.unread)
+    }
+
+    fn first(&self) -> Option<Position> {
+        self.kept.or(self.next())
     }
 }

@@ -67,9 +67,9 @@ impl DistinctValues {
             keys: spec.keys,
             calls: distinct.filter_map(|(at, call)| Some((at, call.argument?))).collect(),
             seen: RecordTable::open(ctx, "distinct-runs", &Budget::default())?,
-            expiry: Deadlines::open(ctx, "distinct-runs")?,
+            expiry: Deadlines::bundling(ctx, "distinct-runs")?,
             fresh: RecordTable::default(),
-            deltas: TimeLog::open(ctx, "distinct-deltas")?,
+            deltas: TimeLog::bundling(ctx, "distinct-deltas")?,
             sums: RecordTable::default(),
         })
     }

@@ -72,7 +72,7 @@ impl Numbered {
             contents: RecordTable::open(ctx, "session-contents", &budget)?,
             states: Stored::open(ctx, OpenCalls::merging(&accumulators)?, &budget)?,
             accumulators,
-            deadlines: Deadlines::open(ctx, "numbered-sessions")?,
+            deadlines: Deadlines::bundling(ctx, "numbered-sessions")?,
             wall: spec.shift.wall_clock(),
             clock: Clock::open(ctx)?,
             output: Output::new(&spec.output),

@@ -82,7 +82,7 @@ impl Spec for Sessions {
             spec: self.clone(),
             accumulators: self.calls.as_ref().map(|calls| Accumulators::new(calls, false)),
             open: RecordTable::open(ctx, "sessions", &Budget::default())?,
-            deadlines: Deadlines::open(ctx, "sessions")?,
+            deadlines: Deadlines::bundling(ctx, "sessions")?,
             wall: self.shift.wall_clock(),
             clock: Clock::open(ctx)?,
             output: Output::new(&self.output),

@@ -3,6 +3,8 @@
 //! Rows are pre-aggregated by slice and key in memory. These partial results go to a time log when memory is
 //! full, at a barrier, or when due. A firing merges a window's slices, one key group at a time.
 
+use std::cmp::Reverse;
+use std::collections::binary_heap::{BinaryHeap, PeekMut};
 use std::ops::RangeInclusive;
 
 use hashbrown::HashMap;
@@ -21,7 +23,7 @@ use super::shift::{Shift, WallClock};
 use crate::aggregate::{Accumulators, Call};
 use crate::aggregate::{Extended, Extension, OpenCalls, StoredCalls};
 use crate::row::token::{pairs, put_bytes, take_int};
-use crate::row::{Output, times};
+use crate::row::{BATCH_ROWS, Output, times};
 use crate::state::{Clock, Keys, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
@@ -67,6 +69,7 @@ struct Slicing {
     clock: Clock,
     /// No window is due before this time.
     next_due: i64,
+    buffers: [Vec<u8>; 3],
     output: Output,
 }
 
@@ -102,7 +105,7 @@ impl Sliced {
         first_calls: Option<usize>,
     ) -> Result<Box<dyn Stateful>> {
         let (stored_calls, mut slices) =
-            (StoredCalls::open(ctx, first_calls, self.calls.len())?, TimeLog::open(ctx, "slices")?);
+            (StoredCalls::open(ctx, first_calls, self.calls.len())?, TimeLog::bundling(ctx, "slices")?);
         if let Some(fewer) = stored_calls.fewer {
             let old = Accumulators::merging(&self.calls[..fewer]);
             let extension = Extension::new(old, &accumulators, OpenCalls::merging(&accumulators)?)?;
@@ -129,6 +132,7 @@ impl Sliced {
             wall: self.shift.wall_clock(),
             clock: Clock::open(ctx)?,
             next_due: i64::MIN,
+            buffers: Default::default(),
             output: Output::new(&self.output),
         }))
     }
@@ -154,13 +158,16 @@ impl Slicing {
         })
     }
 
-    fn merge(&mut self, group: u16, slices: RangeInclusive<i64>, remove: Option<i64>) -> Result<()> {
+    fn merge(&mut self, group: u16, slices: RangeInclusive<i64>, remove: Option<i64>) -> Result<usize> {
+        let mut merged = 0;
         self.slices.read(group, slices, remove, |chunk| {
             for (key, value) in pairs(chunk) {
                 self.merged.merge(&self.accumulators, group, key, value)?;
+                merged += 1;
             }
             Ok(true)
-        })
+        })?;
+        Ok(merged)
     }
 
     /// Keeps a long window from growing with every spill of the same keys.
@@ -184,29 +191,45 @@ impl Slicing {
         Some(if fired < first - 1 { first } else { self.spec.grid.end_after(fired + 1) })
     }
 
+    /// Emits some due windows, in the order of their ends.
     fn step(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         let until = self.wall.watermark(watermark);
         if self.first_partial - 1 <= until {
             self.spill()?;
         }
-        let next = self.clock.groups().filter_map(|group| Some((self.next_end(group)?, group))).min();
-        let Some((end, group)) = next.filter(|(end, _)| end - 1 <= until) else {
-            self.clock.advance(until);
-            self.output.flush(out)?;
-            if let Some(distinct) = &mut self.distinct
-                && distinct.expire(until)?
-            {
+        let next_of = |this: &Self, group| Some(Reverse((this.next_end(group)?, group)));
+        let mut next = BinaryHeap::from_iter(self.clock.groups().filter_map(|group| next_of(self, group)));
+        let mut rows = 0;
+        while let Some(mut first) = next.peek_mut().filter(|first| first.0.0 - 1 <= until) {
+            if rows >= BATCH_ROWS {
                 return Ok(true);
             }
-            let first = next.map_or(i64::MAX, |(end, _)| end).min(self.first_partial);
-            self.next_due = if first == i64::MAX { first } else { first - 1 };
-            return Ok(false);
-        };
+            let Reverse((end, group)) = *first;
+            rows += 1 + self.emit(group, end, out)?;
+            match next_of(self, group) {
+                Some(later) => *first = later,
+                None => _ = PeekMut::pop(first),
+            }
+        }
+        self.clock.advance(until);
+        self.output.flush(out)?;
+        if let Some(distinct) = &mut self.distinct
+            && distinct.expire(until)?
+        {
+            return Ok(true);
+        }
+        let first = next.peek().map_or(i64::MAX, |Reverse((end, _))| *end).min(self.first_partial);
+        self.next_due = if first == i64::MAX { first } else { first - 1 };
+        Ok(false)
+    }
+
+    /// Emits a key group's part of a window. Returns how many partial results it had.
+    fn emit(&mut self, group: u16, end: i64, out: &mut ColumnarOutput<'_>) -> Result<usize> {
         let grid = self.spec.grid;
         let (start, next_start) = (grid.start_of(end), grid.start_of(end + grid.step));
         // A cumulating window carries its result over as one slice.
         let carries = next_start == start;
-        self.merge(group, i64::MIN..=end, Some(if carries { end } else { next_start }))?;
+        let merged = self.merge(group, i64::MIN..=end, Some(if carries { end } else { next_start }))?;
         self.allowance.remove(&(group, end));
         if let Some(distinct) = &mut self.distinct {
             let accumulators = &self.accumulators;
@@ -214,26 +237,26 @@ impl Slicing {
                 self.merged.merge(accumulators, group, key, counts)
             })?;
         }
-        let (mut window, mut results, mut carried) = (Vec::new(), Vec::new(), Vec::new());
-        encode_bounds(self.wall.bounds(start, end), &mut window);
+        let [window, results, carried] = &mut self.buffers;
+        encode_bounds(self.wall.bounds(start, end), window);
         let wanted = if carries { Wanted::Both } else { Wanted::Results };
         self.merged.drain(&self.accumulators, wanted, |_, key, value| {
             results.clear();
-            self.accumulators.results(value, &mut results)?;
-            self.output.emit(RowKind::Insert, &[key, &results, &window], out)?;
+            self.accumulators.results(value, results)?;
+            self.output.emit(RowKind::Insert, &[key, results, window], out)?;
             match &self.distinct {
                 _ if !carries => Ok(()),
                 // Distinct counts come from their deltas again.
                 Some(_) => {
-                    value.clone_into(&mut carried);
-                    self.accumulators.clear_distinct_counts(&mut carried);
-                    log(&mut self.slices, group, end, key, &carried)
+                    value.clone_into(carried);
+                    self.accumulators.clear_distinct_counts(carried);
+                    log(&mut self.slices, group, end, key, carried)
                 }
                 None => log(&mut self.slices, group, end, key, value),
             }
         })?;
         self.clock.advance_group(group, end - 1);
-        Ok(true)
+        Ok(merged)
     }
 }
 
