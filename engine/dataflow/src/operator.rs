@@ -40,6 +40,12 @@ pub trait Operator {
         out.signal(signal)
     }
 
+    /// Like `before_snapshot`, for an emission that must pause under backpressure. Called until it is done.
+    #[doc(hidden)]
+    fn drain(&mut self, _out: &mut Collector<Self::Out>) -> Result<Flow> {
+        Ok(Flow::Done)
+    }
+
     /// Emits buffered output that is not part of the state. Called once per barrier, before `snapshot`.
     fn before_snapshot(&mut self, _out: &mut Collector<Self::Out>) -> Result<()> {
         Ok(())

@@ -13,6 +13,7 @@ mod operator;
 mod others;
 mod partition;
 mod queue;
+mod rounds;
 mod spec;
 mod store;
 mod streaming;

@@ -32,6 +32,11 @@ pub trait Stateful {
         Ok(false)
     }
 
+    /// Starts on the input that `process` has held back, since a barrier has come. Returns whether `resume` has such work.
+    fn release(&mut self) -> Result<bool> {
+        Ok(false)
+    }
+
     /// When `resume` next has work.
     fn next_deadline_ms(&self) -> i64 {
         i64::MAX
@@ -296,6 +301,10 @@ impl ColumnarOperator for Runner {
         let flow = out.signal(signal)?;
         self.is_forwarding = flow == Flow::Again;
         Ok(flow)
+    }
+
+    fn drain(&mut self, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        self.run(out, |operator, out| Ok(operator.release()? && operator.resume(out)?))
     }
 
     fn before_snapshot(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {

@@ -30,6 +30,12 @@ pub trait ColumnarOperator: 'static {
         Ok(())
     }
 
+    /// See [`Operator::drain`].
+    #[doc(hidden)]
+    fn drain(&mut self, _out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        Ok(Flow::Done)
+    }
+
     /// Emits what must precede a barrier. Called once for each, before `snapshot`.
     #[doc(hidden)]
     fn before_snapshot(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
@@ -118,6 +124,10 @@ impl<Op: ColumnarOperator> Operator for Columnar<Op> {
             self.flush(out)?;
         }
         self.0.signal(signal, &mut ColumnarOutput(out))
+    }
+
+    fn drain(&mut self, out: &mut Collector<ChangeBatch>) -> Result<Flow> {
+        self.0.drain(&mut ColumnarOutput(out))
     }
 
     fn before_snapshot(&mut self, out: &mut Collector<ChangeBatch>) -> Result<()> {

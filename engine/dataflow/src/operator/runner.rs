@@ -58,8 +58,12 @@ impl<Op: Operator> Stage<Batch<Op::In>> for OperatorStage<Op> {
             return self.out.signal(signal);
         }
         if let Signal::Barrier(barrier) = signal
-            && std::mem::replace(&mut self.snapshot, barrier.checkpoint) != barrier.checkpoint
+            && self.snapshot != barrier.checkpoint
         {
+            if self.operator.drain(&mut self.out)? == Flow::Again {
+                return self.out.hand_on_buffer().map(|()| Flow::Again);
+            }
+            self.snapshot = barrier.checkpoint;
             self.operator.before_snapshot(&mut self.out)?;
             self.operator
                 .snapshot(&barrier)

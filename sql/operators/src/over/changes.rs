@@ -9,12 +9,14 @@ use std::mem::take;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::Result;
 
 use super::buffer::Rows;
 use super::entry::{Entries, parts, put_part, take_part};
 use super::keyed::{Header, Keyed};
 use super::partition::Partition;
+use super::rounds::Rounds;
 use super::spec::Over;
 use super::store::{Store, UNPAGED};
 use crate::row::token::{put_int, take_int};
@@ -25,7 +27,10 @@ use crate::stateful::Stateful;
 /// A page's rows also take as much as its state and as the directory, which pays for copying those.
 const PAGE_BYTES: usize = if cfg!(test) { 48 } else { 1024 };
 
-/// What a batch does to a row.
+/// The share of the operator's budget that input may take while it waits for its round.
+const HELD_SHARE: usize = 4;
+
+/// What a round does to a row.
 #[derive(Clone, Copy)]
 enum RowChange {
     Kept,
@@ -106,7 +111,8 @@ pub struct Revising {
     keyed: Keyed,
     partition: Partition,
     output: Output,
-    /// The entries of the batch. The time of each is 1 or -1.
+    rounds: Rounds,
+    /// The entries of the round. The time of each is 1 or -1.
     batch: Rows,
     by_key: RowsByKey,
     slots: std::ops::Range<u32>,
@@ -133,6 +139,7 @@ impl Revising {
             keyed: Keyed::open(ctx, spec, ttl, &budget)?,
             partition: Partition::new(spec, Store::open(ctx, &budget, UNPAGED)?)?,
             output: Output::new(&spec.output),
+            rounds: Rounds::default(),
             batch: Rows::default(),
             by_key: RowsByKey::new(&[], 0),
             slots: 0..0,
@@ -210,6 +217,7 @@ impl Revising {
             let len = if self.spec.retracts { entry.len() } else { entry.len() - rest.len() };
             put_part(&entry[..len], &mut self.directory.firsts);
         }
+        self.rounds.evaluated += 1;
         put_part(entry, &mut self.new[1]);
         self.partition.push(entry, false)
     }
@@ -321,27 +329,59 @@ impl Revising {
         (self.batch, self.old) = (batch, old);
         Ok(size)
     }
+
+    fn is_in_round(&self) -> bool {
+        self.key.is_some() || !self.slots.is_empty()
+    }
+
+    fn begin_round(&mut self) -> Result<()> {
+        let mut slots = Vec::new();
+        self.batch.clear();
+        self.keyed.table.begin()?;
+        for batch in self.rounds.begin(self.ctx.task.now_ms()) {
+            let (keys, entries) =
+                (Keys::of(&batch, self.spec.keys, &self.ctx)?, Entries::new(&self.spec, &batch, true, 0));
+            slots.extend(keys.for_rows(&self.keyed.table.touch_all(&keys.list())));
+            for row in 0..batch.len() {
+                self.batch.push(0, if is_added(batch.kinds().get(row)) { 1 } else { -1 }, 0, |to| {
+                    put_part(&[], to);
+                    entries.put(row, to);
+                });
+            }
+        }
+        self.slots = self.keyed.table.slots();
+        self.by_key = RowsByKey::new(&slots, self.slots.len());
+        self.keyed.table.fetch()
+    }
 }
 
 impl Stateful for Revising {
     fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        let (keys, entries) =
-            (Keys::of(&batch, self.spec.keys, &self.ctx)?, Entries::new(&self.spec, &batch, true, 0));
-        let slots = keys.for_rows(&self.keyed.load(&keys.list())?);
-        self.slots = self.keyed.table.slots();
-        self.by_key = RowsByKey::new(&slots, self.slots.len());
-        self.batch.clear();
-        for row in 0..batch.len() {
-            self.batch.push(0, if is_added(batch.kinds().get(row)) { 1 } else { -1 }, 0, |to| {
-                put_part(&[], to);
-                entries.put(row, to);
-            });
+        let spare = self.ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes() / HELD_SHARE);
+        if self.rounds.hold(batch, spare, self.ctx.task.now_ms()) {
+            self.begin_round()?;
+            self.resume(out)?;
         }
-        self.resume(out).map(drop)
+        Ok(())
+    }
+
+    fn release(&mut self) -> Result<bool> {
+        if self.rounds.due_ms().is_some() {
+            self.begin_round()?;
+        }
+        Ok(self.is_in_round())
+    }
+
+    /// No result has an event time, so only the last watermark waits for held input.
+    fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        Ok(watermark == MAX_WATERMARK && self.release()? && self.resume(out)?)
     }
 
     fn resume(&mut self, out: &mut ColumnarOutput<'_>) -> Result<bool> {
-        if self.key.is_none() && self.slots.is_empty() {
+        if self.rounds.due_ms().is_some_and(|due_ms| due_ms <= self.ctx.task.now_ms()) {
+            self.begin_round()?;
+        }
+        if !self.is_in_round() {
             return self.keyed.expire(self.ctx.task.now_ms(), |group, body| {
                 self.partition.store.group = group;
                 self.directory.load(body);
@@ -361,11 +401,17 @@ impl Stateful for Revising {
                 },
             }
         }
+        if !self.is_in_round() {
+            self.rounds.end(self.ctx.task.now_ms());
+        }
         self.output.flush(out).map(|()| true)
     }
 
     fn next_deadline_ms(&self) -> i64 {
-        if self.key.is_none() && self.slots.is_empty() { self.keyed.next_deadline_ms() } else { i64::MIN }
+        if self.is_in_round() {
+            return i64::MIN;
+        }
+        self.keyed.next_deadline_ms().min(self.rounds.due_ms().unwrap_or(i64::MAX))
     }
 
     fn freeze(&mut self) -> Result<()> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flott_dataflow::element::{MAX_WATERMARK, Signal};
+use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_dataflow::stage::Flow;
 use flott_types::Type;
 
@@ -333,4 +333,42 @@ fn the_layout_is_frozen() {
         }
     }
     assert!(lines == include_str!("frozen.txt"), "\n{lines}");
+}
+
+#[test]
+fn a_backlog_of_ranks_costs_few_evaluations_and_stays_behind_no_barrier() {
+    let frame = Frame { extent: Extent::RUNNING, functions: vec![Analytic::Rank { is_dense: false }] };
+    let mut driven = Driven::new(spec_of(Pace::Changes, false, vec![frame]), BACKENDS[0], Ttl::default());
+    let (mut table, mut changes, mut rows) = (Table::default(), 0, 0);
+    // Each batch goes before all earlier rows.
+    let mut push = |driven: &mut Driven, count: i64| {
+        rows += count;
+        (driven.push(0, &Vec::from_iter((rows - count..rows).map(|id| format!("+I 1 {} 0 0", -id)))), rows)
+    };
+    let check = |table: &Table, rows: i64| {
+        assert_eq!(table.0.len() as i64, rows);
+        assert!((0..rows).all(|id| table.0.contains_key(&format!("1 {} 0 {}", -id, rows - id))));
+    };
+    let before_held = push(&mut driven, 20_000).0.into_iter().chain(push(&mut driven, 1).0);
+    table.apply(&Vec::from_iter(before_held));
+    for _ in 0..100 {
+        let found = push(&mut driven, 250).0;
+        table.apply(&found);
+        changes += found.len();
+    }
+    // An evaluation for each batch would emit six million.
+    assert!(changes < 150_000, "{changes}");
+    driven.rig.state.begin(1);
+    table.apply(&driven.signal(Signal::Barrier(Barrier::of_checkpoint(1))));
+    check(&table, 45_001);
+
+    assert!(push(&mut driven, 1).0.is_empty());
+    driven.wait(1000);
+    while driven.rig.poll().unwrap() == Flow::Again {}
+    table.apply(&driven.rig.take());
+    check(&table, 45_002);
+
+    assert!(push(&mut driven, 1).0.is_empty());
+    table.apply(&driven.signal(Signal::EndOfInput));
+    check(&table, 45_003);
 }

@@ -71,6 +71,10 @@ impl Stateful for Switch<Box<dyn Stateful>> {
         self.0.resume(out)
     }
 
+    fn release(&mut self) -> Result<bool> {
+        self.0.release()
+    }
+
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         self.0.fire(watermark, out)
     }

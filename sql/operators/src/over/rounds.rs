@@ -1,0 +1,60 @@
+//! Decides how much input is evaluated together.
+//!
+//! One row can change the results of its whole partition, as with `RANK`. After such a round, input waits until it is
+//! comparable to that work. A backlog then costs a few evaluations of the partition, and not one for each batch.
+
+use flott_dataflow::batch::DataBatch;
+use flott_dataflow::columnar::ChangeBatch;
+
+use crate::row::BATCH_ROWS;
+
+/// A round is expensive if it evaluates this many rows, and this many times its input.
+const EVALUATED_MIN: usize = 4 * BATCH_ROWS;
+const AMPLIFICATION_MIN: usize = 2;
+/// Input waits as long as the last round took, within these bounds.
+const WAIT_MS: [i64; 2] = [10, 1000];
+const HELD_BYTES_MAX: usize = 32 << 20;
+
+#[derive(Default)]
+pub struct Rounds {
+    held: Vec<ChangeBatch>,
+    rows: usize,
+    bytes: usize,
+    due_ms: Option<i64>,
+    /// What the next round waits for.
+    wanted_rows: usize,
+    wait_ms: i64,
+    /// When the current round began, and its input rows.
+    current: (i64, usize),
+    /// By the current round.
+    pub evaluated: usize,
+}
+
+impl Rounds {
+    /// Returns whether a round should begin. `bytes_max` is what the operator can spare.
+    pub fn hold(&mut self, batch: ChangeBatch, bytes_max: usize, now_ms: i64) -> bool {
+        (self.rows, self.bytes) = (self.rows + batch.len(), self.bytes + batch.weight_bytes());
+        self.held.push(batch);
+        self.due_ms.get_or_insert(now_ms + self.wait_ms);
+        self.rows >= self.wanted_rows || self.bytes >= bytes_max.min(HELD_BYTES_MAX)
+    }
+
+    /// When the held input has waited enough; `None` if there is none.
+    pub fn due_ms(&self) -> Option<i64> {
+        self.due_ms
+    }
+
+    pub fn begin(&mut self, now_ms: i64) -> Vec<ChangeBatch> {
+        let ended = std::mem::take(self);
+        self.current = (now_ms, ended.rows);
+        ended.held
+    }
+
+    pub fn end(&mut self, now_ms: i64) {
+        let (began_ms, rows) = self.current;
+        if self.evaluated >= EVALUATED_MIN.max(AMPLIFICATION_MIN * rows) {
+            (self.wanted_rows, self.wait_ms) =
+                (self.evaluated / AMPLIFICATION_MIN, (now_ms - began_ms).clamp(WAIT_MS[0], WAIT_MS[1]));
+        }
+    }
+}
