@@ -1,7 +1,7 @@
 //! A program that submits itself to a cluster.
 //!
 //! * [`submit`]: one execution of the program becomes a job of the cluster
-//! * `program`: the program's executable, and the arguments and settings to relaunch it with
+//! * `program`: the program's executable, and the arguments and settings to relaunch it with; `digests`: a cache of its hash
 //! * `watch`: waits for the job and shows progress; `summary`: the final summary
 //! * `checkpoints`: whether the job takes any, with the cluster's defaults
 //! * `fetch`: reads the result that a job keeps for its client
@@ -10,6 +10,7 @@
 //! run a task.
 
 mod checkpoints;
+mod digests;
 mod fetch;
 mod program;
 mod summary;

@@ -8,6 +8,8 @@ use flott_schema::{Error, Result};
 use flott_security::ProgramHasher;
 use flott_worker::executor::FOLDER_KEY;
 
+use super::digests;
+
 /// This process's executable, even if it has since been moved or deleted.
 const OWN: &str = "/proc/self/exe";
 
@@ -36,15 +38,18 @@ pub fn own(copy: Option<&Path>) -> Result<Own> {
     // A running executable does not change, and a session submits many jobs.
     static HASHED: std::sync::OnceLock<Own> = std::sync::OnceLock::new();
     match (copy, HASHED.get()) {
-        (Some(copy), _) => hashed(copy),
+        (Some(copy), _) => hashed(copy, ProgramHasher::of_file(copy)),
         (None, Some(own)) => Ok(own.clone()),
-        (None, None) => hashed(Path::new(OWN)).inspect(|own| drop(HASHED.set(own.clone()))),
+        (None, None) => {
+            let found = digests::of_running(Path::new(OWN), digests::folder().as_deref());
+            hashed(Path::new(OWN), found).inspect(|own| drop(HASHED.set(own.clone())))
+        }
     }
 }
 
-fn hashed(source: &Path) -> Result<Own> {
+fn hashed(source: &Path, found: std::io::Result<(ProgramDigest, u64)>) -> Result<Own> {
     let unreadable = |error| Error::io("the program's own file", error);
-    let (digest, size_bytes) = ProgramHasher::of_file(source).map_err(unreadable)?;
+    let (digest, size_bytes) = found.map_err(unreadable)?;
     let path = std::env::current_exe().map_err(unreadable)?;
     Ok(Own { path: source.into(), name: name_of(&path), digest, size_bytes })
 }

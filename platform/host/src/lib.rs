@@ -11,6 +11,7 @@ mod system;
 
 use std::fs::File;
 use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
@@ -28,6 +29,12 @@ pub enum EndSignal {
     Interrupt,
     /// SIGTERM, or Ctrl-Break on Windows.
     Terminate,
+}
+
+/// The folder for the user's caches, by the XDG convention. It may not exist.
+pub fn user_cache() -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")))
 }
 
 /// Fills `buffer` from `offset` on. On Windows this moves the file's position, so open a file that is still written in append mode.

@@ -70,6 +70,20 @@ pub fn create_private_folder(folder: &Path) -> io::Result<()> {
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
+/// Whether it is a folder of this user's, which nobody else can enter.
+pub fn is_private_folder(folder: &Path) -> bool {
+    // SAFETY: takes no arguments and cannot fail.
+    let user = unsafe { libc::geteuid() };
+    folder
+        .symlink_metadata()
+        .is_ok_and(|found| found.is_dir() && found.uid() == user && found.mode() & 0o077 == 0)
+}
+
+/// Differs after any write to the file, also after one that restores its time of modification.
+pub fn file_version(file: &Metadata) -> Option<String> {
+    Some(format!("{}-{}-{}-{}.{}", file.dev(), file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
+}
+
 /// Whether every user may read the file.
 pub fn is_world_readable(file: &Metadata) -> bool {
     file.mode() & 0o004 != 0

@@ -63,6 +63,16 @@ pub fn create_private_folder(folder: &Path) -> io::Result<()> {
 }
 
 /// Access lists are not examined.
+pub fn is_private_folder(folder: &Path) -> bool {
+    folder.is_dir()
+}
+
+/// A writer can set all times of a file.
+pub fn file_version(_file: &Metadata) -> Option<String> {
+    None
+}
+
+/// Access lists are not examined.
 pub fn is_world_readable(_file: &Metadata) -> bool {
     false
 }

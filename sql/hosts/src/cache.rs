@@ -5,26 +5,9 @@ use std::path::{Path, PathBuf};
 use flott_schema::{Context, Error, Result};
 use sha2::{Digest, Sha256};
 
-/// Others must not be able to plant code in it.
-#[cfg(unix)]
-fn is_private(folder: &Path) -> bool {
-    use std::os::unix::fs::MetadataExt;
-    // SAFETY: takes no arguments and cannot fail.
-    let user = unsafe { libc::geteuid() };
-    folder
-        .symlink_metadata()
-        .is_ok_and(|found| found.is_dir() && found.uid() == user && found.mode() & 0o077 == 0)
-}
-
-#[cfg(not(unix))]
-fn is_private(folder: &Path) -> bool {
-    folder.is_dir()
-}
-
 /// In the user's cache, or among the temporary files if there is none to write to.
 fn root() -> Result<PathBuf> {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
+    let cache = flott_host::user_cache();
     #[cfg(unix)]
     // SAFETY: takes no arguments and cannot fail.
     let temporary = format!("flott-functions-{}", unsafe { libc::geteuid() });
@@ -32,9 +15,10 @@ fn root() -> Result<PathBuf> {
     let temporary = "flott-functions";
     let temporary = std::env::temp_dir().join(temporary);
     let mut places = cache.map(|cache| cache.join("flott/functions")).into_iter().chain([temporary.clone()]);
+    // Others must not be able to plant code in it.
     let is_usable = |place: &PathBuf| {
         flott_host::create_private_folder(place).is_ok()
-            && is_private(place)
+            && flott_host::is_private_folder(place)
             && tempfile::tempfile_in(place).is_ok()
     };
     places.find(is_usable).ok_or_else(|| {
