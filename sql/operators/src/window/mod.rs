@@ -4,6 +4,7 @@
 //! session's time zone.
 
 mod assign;
+mod blocks;
 mod distinct;
 mod grid;
 mod numbered;

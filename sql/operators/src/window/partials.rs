@@ -8,7 +8,7 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
 
 use crate::aggregate::{Accumulators, OpenCalls};
-use crate::row::token::{put_int, take_int};
+use crate::row::token::{pairs, put_int, take_int};
 use crate::state::{Keys, RecordTable};
 
 pub struct Partials {
@@ -69,6 +69,13 @@ impl Partials {
             self.open.merge(number, accumulators.open_part(value))?;
         }
         accumulators.merge(self.table.value_mut(slot), value)
+    }
+
+    /// Adds the keys and values of a chunk, and returns their number.
+    pub fn merge_all(&mut self, accumulators: &Accumulators, group: u16, chunk: &[u8]) -> Result<usize> {
+        pairs(chunk).try_fold(0, |count, (key, value)| {
+            self.merge(accumulators, group, key, value).map(|()| count + 1)
+        })
     }
 
     /// Removes and visits the key group, key and value of each row. Values have what `wanted` says of the open calls.

@@ -16,6 +16,7 @@ use flott_schema::Result;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
+use super::blocks::{Blocks, Slices};
 use super::distinct::DistinctValues;
 use super::grid::{Grid, encode_bounds};
 use super::partials::{Partials, Wanted};
@@ -58,6 +59,7 @@ struct Slicing {
     partial: Partials,
     first_partial: i64,
     slices: TimeLog,
+    blocks: Option<Blocks>,
     stored_calls: StoredCalls,
     /// Bytes that each key group and slice may still get before it is compacted.
     allowance: HashMap<(u16, i64), usize>,
@@ -124,6 +126,7 @@ impl Sliced {
             partial: Partials::new(&accumulators)?,
             first_partial: i64::MAX,
             slices,
+            blocks: Blocks::new(ctx, self.grid),
             allowance: HashMap::new(),
             must_compact: false,
             merged: Partials::new(&accumulators)?,
@@ -154,6 +157,7 @@ impl Slicing {
             let left = self.allowance.entry((group, slice)).or_insert(GROWTH * COMPACTED_BYTES_MIN);
             *left = left.saturating_sub(key.len() + value.len());
             self.must_compact |= *left == 0;
+            self.blocks.iter_mut().for_each(|blocks| blocks.changed(group, slice));
             log(&mut self.slices, group, slice, key, value)
         })
     }
@@ -161,10 +165,7 @@ impl Slicing {
     fn merge(&mut self, group: u16, slices: RangeInclusive<i64>, remove: Option<i64>) -> Result<usize> {
         let mut merged = 0;
         self.slices.read(group, slices, remove, |chunk| {
-            for (key, value) in pairs(chunk) {
-                self.merged.merge(&self.accumulators, group, key, value)?;
-                merged += 1;
-            }
+            merged += self.merged.merge_all(&self.accumulators, group, chunk)?;
             Ok(true)
         })?;
         Ok(merged)
@@ -223,13 +224,22 @@ impl Slicing {
         Ok(false)
     }
 
-    /// Emits a key group's part of a window. Returns how many partial results it had.
+    /// Emits a key group's part of a window. Returns a measure of the work, in rows.
     fn emit(&mut self, group: u16, end: i64, out: &mut ColumnarOutput<'_>) -> Result<usize> {
         let grid = self.spec.grid;
         let (start, next_start) = (grid.start_of(end), grid.start_of(end + grid.step));
         // A cumulating window carries its result over as one slice.
         let carries = next_start == start;
-        let merged = self.merge(group, i64::MIN..=end, Some(if carries { end } else { next_start }))?;
+        let has_blocks = self.blocks.as_ref().is_some_and(|blocks| blocks.are_used_by(group));
+        let last = if has_blocks { next_start } else { end };
+        let states = self.merge(group, i64::MIN..=last, Some(if carries { end } else { next_start }))?;
+        if let Some(blocks) = &mut self.blocks {
+            blocks.merge(
+                Slices { log: &mut self.slices, accumulators: &self.accumulators, group },
+                end,
+                &mut self.merged,
+            )?;
+        }
         self.allowance.remove(&(group, end));
         if let Some(distinct) = &mut self.distinct {
             let accumulators = &self.accumulators;
@@ -239,8 +249,9 @@ impl Slicing {
         }
         let [window, results, carried] = &mut self.buffers;
         encode_bounds(self.wall.bounds(start, end), window);
-        let wanted = if carries { Wanted::Both } else { Wanted::Results };
+        let (wanted, mut rows) = (if carries { Wanted::Both } else { Wanted::Results }, 0);
         self.merged.drain(&self.accumulators, wanted, |_, key, value| {
+            rows += 1;
             results.clear();
             self.accumulators.results(value, results)?;
             self.output.emit(RowKind::Insert, &[key, results, window], out)?;
@@ -256,7 +267,8 @@ impl Slicing {
             }
         })?;
         self.clock.advance_group(group, end - 1);
-        Ok(merged)
+        self.blocks.iter_mut().for_each(|blocks| blocks.judge(group, end, states, rows));
+        Ok(states + rows)
     }
 }
 
