@@ -42,7 +42,7 @@ pub trait Operator {
 
     /// Like `before_snapshot`, for an emission that must pause under backpressure. Called until it is done.
     #[doc(hidden)]
-    fn drain(&mut self, _out: &mut Collector<Self::Out>) -> Result<Flow> {
+    fn release(&mut self, _out: &mut Collector<Self::Out>) -> Result<Flow> {
         Ok(Flow::Done)
     }
 

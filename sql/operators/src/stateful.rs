@@ -303,7 +303,7 @@ impl ColumnarOperator for Runner {
         Ok(flow)
     }
 
-    fn drain(&mut self, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+    fn release(&mut self, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
         self.run(out, |operator, out| Ok(operator.release()? && operator.resume(out)?))
     }
 

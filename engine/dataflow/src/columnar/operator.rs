@@ -30,9 +30,9 @@ pub trait ColumnarOperator: 'static {
         Ok(())
     }
 
-    /// See [`Operator::drain`].
+    /// See [`Operator::release`].
     #[doc(hidden)]
-    fn drain(&mut self, _out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+    fn release(&mut self, _out: &mut ColumnarOutput<'_>) -> Result<Flow> {
         Ok(Flow::Done)
     }
 
@@ -126,8 +126,8 @@ impl<Op: ColumnarOperator> Operator for Columnar<Op> {
         self.0.signal(signal, &mut ColumnarOutput(out))
     }
 
-    fn drain(&mut self, out: &mut Collector<ChangeBatch>) -> Result<Flow> {
-        self.0.drain(&mut ColumnarOutput(out))
+    fn release(&mut self, out: &mut Collector<ChangeBatch>) -> Result<Flow> {
+        self.0.release(&mut ColumnarOutput(out))
     }
 
     fn before_snapshot(&mut self, out: &mut Collector<ChangeBatch>) -> Result<()> {

@@ -60,7 +60,7 @@ impl<Op: Operator> Stage<Batch<Op::In>> for OperatorStage<Op> {
         if let Signal::Barrier(barrier) = signal
             && self.snapshot != barrier.checkpoint
         {
-            if self.operator.drain(&mut self.out)? == Flow::Again {
+            if self.operator.release(&mut self.out)? == Flow::Again {
                 return self.out.hand_on_buffer().map(|()| Flow::Again);
             }
             self.snapshot = barrier.checkpoint;

@@ -11,8 +11,9 @@ use crate::row::BATCH_ROWS;
 /// A round is expensive if it evaluates this many rows, and this many times its input.
 const EVALUATED_MIN: usize = 4 * BATCH_ROWS;
 const AMPLIFICATION_MIN: usize = 2;
-/// Input waits as long as the last round took, within these bounds.
-const WAIT_MS: [i64; 2] = [10, 1000];
+/// Input waits about as long as the last round took.
+const ROWS_PER_MS: usize = 2000;
+const WAIT_MS_MAX: i64 = 1000;
 const HELD_BYTES_MAX: usize = 32 << 20;
 
 #[derive(Default)]
@@ -53,8 +54,9 @@ impl Rounds {
     pub fn end(&mut self, now_ms: i64) {
         let (began_ms, rows) = self.current;
         if self.evaluated >= EVALUATED_MIN.max(AMPLIFICATION_MIN * rows) {
-            (self.wanted_rows, self.wait_ms) =
-                (self.evaluated / AMPLIFICATION_MIN, (now_ms - began_ms).clamp(WAIT_MS[0], WAIT_MS[1]));
+            // The task's clock stands still during a step, so a short round seems to take no time.
+            let took_ms = (now_ms - began_ms).max((self.evaluated / ROWS_PER_MS) as i64);
+            (self.wanted_rows, self.wait_ms) = (self.evaluated / AMPLIFICATION_MIN, took_ms.min(WAIT_MS_MAX));
         }
     }
 }
