@@ -100,6 +100,9 @@ pub struct PlannerSettings {
     /// Compares each change of an aggregate, and each row of an `EXISTS`, with all rows of its key.
     #[serde(default = "in_older_plans")]
     pub has_former_inequalities: bool,
+    /// Tests all pairs of a join whose equalities are in an `OR`.
+    #[serde(default = "in_older_plans")]
+    pub has_former_disjunctions: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -136,6 +139,12 @@ impl PlannerSettings {
 
     pub(crate) fn orders_inequalities(&self) -> bool {
         !self.has_former_inequalities && self.guards_changes() && self.has(Feature::Optimizer)
+    }
+
+    /// A union of joins has no unique key. In batch mode each join reads a file, and would repeat its dead letters.
+    pub(crate) fn expands_disjunctions(&self) -> bool {
+        let is_former = self.has_former_disjunctions || self.has_former_changes;
+        !(is_former || self.requires_on_conflict || self.is_batch && self.dead_letter_table.is_some())
     }
 
     pub(crate) fn slices_all_windows(&self) -> bool {
@@ -179,6 +188,7 @@ impl PlannerSettings {
             has_former_windows,
             has_former_changes,
             has_former_inequalities,
+            has_former_disjunctions: !other.expands_disjunctions(),
             ..self.clone()
         }
     }

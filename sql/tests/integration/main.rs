@@ -11,6 +11,7 @@ mod check;
 mod consolidation;
 mod dead_letters;
 mod dirty_rows;
+mod disjunctions;
 mod expiry;
 mod faker;
 mod files;

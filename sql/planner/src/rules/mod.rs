@@ -4,6 +4,7 @@ pub(crate) mod decorrelation;
 mod false_filter_elimination;
 mod join_elimination;
 mod join_reordering;
+mod or_expansion;
 mod or_factoring;
 mod outer_join_simplification;
 mod outer_to_anti_join;

@@ -8,7 +8,7 @@ use flott_schema::Result;
 
 use super::rewrite::Rewrite;
 use super::{
-    decorrelation, false_filter_elimination, join_elimination, join_reordering, or_factoring,
+    decorrelation, false_filter_elimination, join_elimination, join_reordering, or_expansion, or_factoring,
     outer_join_simplification, outer_to_anti_join, predicate_pushdown, semi_join_reduction,
 };
 use crate::former::Feature;
@@ -21,9 +21,12 @@ enum Applies {
     InBatch,
     /// It makes semi joins.
     WithBatchOperators,
+    /// It makes several joins of one.
+    Expanding,
+    ExpandingWithBatchOperators,
 }
 
-const RULES: [(&str, Applies, Rewrite); 8] = [
+const RULES: [(&str, Applies, Rewrite); 10] = [
     ("or_factoring", Applies::Always, or_factoring::RULE),
     ("outer_join_simplification", Applies::Always, outer_join_simplification::RULE),
     ("predicate_pushdown", Applies::Always, predicate_pushdown::RULE),
@@ -31,6 +34,8 @@ const RULES: [(&str, Applies, Rewrite); 8] = [
     ("outer_to_anti_join", Applies::WithBatchOperators, outer_to_anti_join::RULE),
     ("join_elimination", Applies::InBatch, join_elimination::RULE),
     ("join_reordering", Applies::Always, join_reordering::RULE),
+    ("or_expansion", Applies::ExpandingWithBatchOperators, or_expansion::OUTER),
+    ("or_expansion", Applies::Expanding, or_expansion::RULE),
     ("semi_join_reduction", Applies::WithBatchOperators, semi_join_reduction::RULE),
 ];
 
@@ -44,6 +49,10 @@ pub fn optimize(rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
             Applies::Always => true,
             Applies::InBatch => settings.is_batch,
             Applies::WithBatchOperators => settings.uses_batch_operators(),
+            Applies::Expanding => settings.expands_disjunctions(),
+            Applies::ExpandingWithBatchOperators => {
+                settings.expands_disjunctions() && settings.uses_batch_operators()
+            }
         };
         if is_on {
             rewrite.apply(name, &mut rel);

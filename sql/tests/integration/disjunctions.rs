@@ -1,0 +1,40 @@
+//! Joins whose equalities are in an `OR`, against plans that test every pair.
+
+use crate::harness::{BATCH, FOUR_TASKS, STREAMING, check_all, in_each_way, same_rows};
+
+/// Rows repeat, some values are NULL, and many pairs pass several branches.
+const TABLES: &str = "
+    CREATE TABLE numbers (id BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
+      'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '89');
+    CREATE VIEW t AS SELECT NULLIF(MOD(id, 40), 3) AS x, NULLIF(MOD(id, 13), 1) AS y,
+      CAST(NULLIF(MOD(id, 8), 2) AS STRING) AS s FROM numbers;
+    CREATE VIEW u AS SELECT NULLIF(id, 30) AS x, CAST(MOD(id, 5) AS STRING) AS s, NULLIF(MOD(id, 9), 4) AS y, 7 AS z
+      FROM numbers WHERE id > 24 AND MOD(id, 9) <> 2;";
+
+#[test]
+fn each_pair_and_each_row_without_one_comes_once() {
+    let conditions = [
+        "a.x = b.x OR a.y = b.y",
+        "a.x = b.x AND a.s = b.s OR b.y = a.y AND a.x < b.x OR a.y IS NOT DISTINCT FROM b.x",
+        "(a.x = b.y OR a.y = b.y) AND a.s <> b.s AND a.x < b.x",
+    ];
+    let forms = [
+        "SELECT * FROM t a JOIN u b ON ?",
+        "SELECT a.s, b.x FROM t a, u b WHERE ?",
+        "SELECT * FROM t a LEFT JOIN u b ON ?",
+        "SELECT * FROM t a RIGHT JOIN u b ON ?",
+        "SELECT * FROM t a FULL JOIN u b ON ?",
+        "SELECT * FROM t a WHERE EXISTS (SELECT * FROM u b WHERE ?)",
+        "SELECT * FROM t a WHERE NOT EXISTS (SELECT * FROM u b WHERE ?)",
+    ];
+    let queries = Vec::from_iter(forms.iter().flat_map(|form| conditions.map(|on| form.replace('?', on))));
+    let plainly = format!("SET 'table.optimizer.rules-enabled' = 'false'; {TABLES}");
+    check_all("disjunctions", &Vec::from_iter(queries.iter().map(String::as_str)), |query| {
+        let plan = BATCH.table(TABLES, &format!("EXPLAIN {query}"))?.concat();
+        assert!(plan.matches("Join(").count() > 1, "{plan}");
+        let wanted = BATCH.table(&plainly, query)?;
+        in_each_way(query, &[&BATCH, &STREAMING, &FOUR_TASKS], &|way| {
+            same_rows(&wanted, &way.table(TABLES, query)?)
+        })
+    });
+}
