@@ -4,6 +4,7 @@
 #   scripts/sql-bench.sh streams                  jobs as people write them, beside Flink at its fastest
 #   scripts/sql-bench.sh network                  those jobs on two workers, against one process
 #   scripts/sql-bench.sh cliffs --seconds 10      random queries whose cost grows faster than their work
+#   scripts/sql-bench.sh everyday                 ordinary queries that invite such growth
 #   scripts/sql-bench.sh shapes                   ordinary jobs over a shop's data
 #   scripts/sql-bench.sh tpch --queries DIR       DIR is tpch/queries of https://github.com/apache/datafusion-benchmarks
 #   scripts/sql-bench.sh nexmark --queries DIR    DIR is nexmark-flink/src/main/resources/queries of https://github.com/nexmark/nexmark

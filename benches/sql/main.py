@@ -3,6 +3,7 @@
   streams   27 jobs as people write them, beside Flink at its fastest; their final tables are compared with DuckDB's
   network   those jobs on two workers, against one process with two tasks; both take a checkpoint a second
   cliffs    random queries whose cost grows faster than their work, with even keys, a hot key, a small budget, and in batch mode
+  everyday  ordinary queries that invite such growth, on 30,000 rows and on ten times as many
   shapes    ordinary jobs over a shop's data, and their growth from a tenth of the rows
   budget    the cost and the peak memory of those jobs under small state budgets
   tasks     the wall time of those jobs with one task and with two
@@ -39,6 +40,7 @@ from statistics import geometric_mean, median
 from subprocess import check_output
 
 import cliffs
+import everyday
 import expiry
 import functions
 import network
@@ -180,6 +182,17 @@ class Bench:
                 print(f"seed {seed}: {query}", *problems, sep="\n  ", flush=True)
         self.has_failed = bool(found)
         print(f"{len(found)} of {len(seeds)} queries have a cliff.")
+
+    def everyday(self) -> None:
+        finder = cliffs.Finder(self.flott, self.args.data, int(self.args.scale * 30_000))
+        heading("work", "Flott", "growth")
+        for title, way, query in everyday.QUERIES:
+            try:
+                sizes = finder.rows, 10 * finder.rows
+                small, large = (median(finder.cost(query, rows, way) for _ in range(self.args.runs)) for rows in sizes)
+                row(title, large, large / small)
+            except Failure as failure:
+                self.fail(title, failure)
 
     def shapes(self) -> None:
         tenth, ratios = shop.generate(self.args.data, self.args.scale / 10), []
@@ -375,7 +388,7 @@ def main() -> bool:
     add("--queries", type=Path, metavar="DIR", help="the query files of patterns, tpch, tpcds or nexmark")
     add("--scale", type=float, default=1, help="the scale factor, or millions of rows; default: 1")
     add("--only", help=f"queries such as q4,q9, jobs of streams.py, ways of cliffs.py, or of {','.join(one.name for one in shop.SHAPES)}")
-    add("--runs", type=int, default=3, help="the cheapest run of Flott and DuckDB counts, in streams and network the median; default: 3")
+    add("--runs", type=int, default=3, help="the cheapest run counts, in streams, network and everyday the median; default: 3")
     add("--backends", default="hashmap,rocksdb", help="of Flink, in streams; default: hashmap,rocksdb")
     add("--seeds", type=int, nargs=2, default=[0, 500], metavar=("FIRST", "END"), help="of cliffs; default: 0 500")
     add("--seconds", type=float, default=300, help="Flott's time limit; default: 300")

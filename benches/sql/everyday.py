@@ -1,0 +1,39 @@
+"""Ordinary queries whose plain evaluation is quadratic, or has a cost for each window. They read the tables of `cliffs.py`."""
+
+BOUNDS = "window_start, window_end"
+
+
+def windows(function: str, *intervals: str, table: str = "t0") -> str:
+    return f"TABLE({function}(TABLE {table}, DESCRIPTOR(ts), {', '.join(f'INTERVAL {one}' for one in intervals)}))"
+
+
+SHORT = "'3' SECOND"
+DAY_BY_MINUTE = windows("HOP", "'1' MINUTE", "'1' DAY")
+SHORT_HOPS = windows("HOP", "'2' SECOND", "'6' SECOND")
+
+# Each has a title, one of `cliffs.WAYS`, and its query.
+QUERIES = [
+    ("tumbling windows of three rows", "even", f"SELECT k, SUM(n) AS n FROM {windows('TUMBLE', SHORT)} GROUP BY k, {BOUNDS}"),
+    ("hopping windows of six rows", "even", f"SELECT k, SUM(n) AS n FROM {SHORT_HOPS} GROUP BY k, {BOUNDS}"),
+    ("distinct counts in those", "even", f"SELECT k, COUNT(DISTINCT s) AS n FROM {SHORT_HOPS} GROUP BY k, {BOUNDS}"),
+    (
+        "a join of windows of three rows",
+        "even",
+        f"""SELECT a.k, b.n FROM {windows("TUMBLE", SHORT)} a LEFT JOIN {windows("TUMBLE", SHORT, table="t1")} b
+            ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end""",
+    ),
+    (
+        "a day that slides by the minute, 20 keys",
+        "even",
+        f"SELECT MOD(k, 20) AS k, SUM(n) AS n FROM {DAY_BY_MINUTE} GROUP BY MOD(k, 20), {BOUNDS}",
+    ),
+    ("`RANK` of all rows", "even", "SELECT k, RANK() OVER (ORDER BY n DESC) AS r FROM t0"),
+    (
+        "`RANK` up to 3, with a hot key",
+        "hot",
+        "SELECT k, n FROM (SELECT *, RANK() OVER (PARTITION BY k ORDER BY n DESC) AS r FROM t0) WHERE r <= 3",
+    ),
+    ("a join on `a = b OR c = d`", "even", "SELECT a.k, b.n FROM t0 a JOIN t1 b ON a.n = b.n OR a.s = b.s"),
+    ("the same as a left join, in batch mode", "batch", "SELECT a.k, b.n FROM t0 a LEFT JOIN t1 b ON a.n = b.n OR a.s = b.s"),
+    ("the same in `NOT EXISTS`", "even", "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 b WHERE a.n = b.n OR a.s = b.s)"),
+]
