@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn each_branch_gets_a_join_with_a_key() {
-        let split = "((a join[a2 = b1] b), (a join[NOT a2 = b1 IS TRUE AND a3 = b2] b))";
+        let split = "((a join[a2 = b1] b), (a join[NOT (a2 = b1) IS TRUE AND a3 = b2] b))";
         let cases = [
             ("SELECT 1 FROM a JOIN b ON a2 = b1 OR a3 = b2", split),
             ("SELECT 1 FROM a JOIN b ON a1 = b3 AND (a2 = b1 OR a3 = b2)", ""),
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn rows_without_a_partner_pass_each_branch() {
         let unmatched = "((a Unmatched[a2 = b1] b) Unmatched[a3 = b2] b)";
-        let inner = "((a join[a2 = b1] b), (a join[NOT a2 = b1 IS TRUE AND a3 = b2] b))";
+        let inner = "((a join[a2 = b1] b), (a join[NOT (a2 = b1) IS TRUE AND a3 = b2] b))";
         let cases = [
             ("SELECT 1 FROM a WHERE NOT EXISTS (SELECT * FROM b WHERE a2 = b1 OR a3 = b2)", unmatched),
             ("SELECT 1 FROM a LEFT JOIN b ON a2 = b1 OR a3 = b2", &format!("({inner}, {unmatched})")),
