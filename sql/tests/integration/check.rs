@@ -183,8 +183,9 @@ fn sets_and_patterns_list_all_their_obstacles() {
 
 #[test]
 fn a_time_to_live_allows_a_join_without_an_equality() {
-    let join = "SELECT a.id FROM orders a JOIN orders b ON a.id = b.id OR a.buyer = b.buyer";
+    let join = "SELECT a.id FROM orders a JOIN orders b ON a.id = b.id OR a.buyer < b.buyer";
     assert_eq!(report(join)["ok"], false);
+    assert_eq!(report(&join.replace('<', "="))["ok"], true);
     assert_eq!(report(&format!("SET 'table.exec.state.ttl' = '1 min'; {join}"))["ok"], true);
 }
 
