@@ -7,6 +7,7 @@ use crate::servers::database::{Database, Product};
 use crate::servers::sql::{Script, eventually, run_sql};
 
 const KEEPS: &str = ", 'scan.keep-rows' = 'true'";
+const TRUSTS: &str = ", 'scan.keep-rows' = 'true', 'scan.trust-snapshot' = 'true'";
 
 /// `t` has 9,000 rows, and `u` has one. `totals` and `copy` follow `t`, and `other` follows `u`.
 fn create(db: &Database) {
@@ -61,13 +62,17 @@ fn await_equal(script: &mut Script, db: &Database) {
 
 fn mends_a_lost_log(db: &Database, options: &str, lose: impl FnOnce()) {
     create(db);
-    let mut script = Script::start(&job(db, options, options));
+    let keeps = format!("{KEEPS}{options}");
+    let mut script = Script::start(&job(db, &keeps, &keeps));
     await_equal(&mut script, db);
     script.wait_for_checkpoint();
     script.kill();
     db.run("DELETE FROM t WHERE MOD(id, 3) = 0 OR id > 8000; UPDATE t SET n = 0 WHERE id < 99; UPDATE u SET id = 2");
     lose();
+    // The job cannot know that this is the latest snapshot.
     script.restore();
+    assert!(script.wait().stderr.contains("'scan.trust-snapshot' = 'true'"));
+    script.restore_as(&job(db, &format!("{TRUSTS}{options}"), &keeps));
     script.wait_for("again");
     script.wait_for_checkpoint();
     db.run("DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (-2, 7, NULL)");
@@ -82,7 +87,7 @@ fn a_lost_slot_is_mended() {
     for mode in ["all", "upsert"] {
         let Some(db) = Product::Postgres.database() else { return };
         let dropping = format!("SELECT pg_drop_replication_slot('{}')", db.name);
-        let options = format!("{KEEPS}, 'changelog-mode' = '{mode}'");
+        let options = format!(", 'changelog-mode' = '{mode}'");
         mends_a_lost_log(&db, &options, || eventually(|| db.try_rows(&dropping).is_ok(), true));
     }
 }
@@ -97,10 +102,66 @@ fn a_purged_binlog_is_mended() {
         db.run(&format!("PURGE BINARY LOGS TO '{}'", logs.last().unwrap().split('|').next().unwrap()));
         logs.len()
     };
-    mends_a_lost_log(&db, KEEPS, || {
+    mends_a_lost_log(&db, "", || {
         purge();
         eventually(purge, 2);
     });
+}
+
+/// The sink has a row that the snapshot lacks, so no resync would remove it.
+#[test]
+fn an_older_snapshot_is_not_resynced_until_its_replay_has_ended() {
+    let Some(db) = Product::Mysql.database() else { return };
+    create(&db);
+    let text = format!("SET 'execution.checkpointing.num-retained' = '10000'; {}", job(&db, KEEPS, KEEPS));
+    let mut script = Script::start(&text);
+    await_equal(&mut script, &db);
+    script.wait_for_checkpoint();
+    let older = script.last_checkpoint();
+    db.run("TRUNCATE t; INSERT INTO t VALUES (-1, 1, 'later')");
+    await_equal(&mut script, &db);
+    script.wait_for_checkpoint();
+    script.kill();
+    let latest = script.last_checkpoint();
+    db.run("DELETE FROM t");
+    script.restore_from(&text, older.as_deref());
+    let said = script.wait().stderr;
+    assert!(said.contains("was truncated") && said.contains("a snapshot of another job"), "{said}");
+
+    script.restore_from(&text, latest.as_deref());
+    await_equal(&mut script, &db);
+    db.run("INSERT INTO t VALUES (1, 1, ''); TRUNCATE t; INSERT INTO t VALUES (2, 2, '')");
+    await_equal(&mut script, &db);
+}
+
+#[test]
+fn a_state_folder_resyncs_after_a_kill_unless_a_sink_is_written_at_once() {
+    for guarantee in ["", ", 'sink.delivery-guarantee' = 'at-least-once'"] {
+        let (Some(db), folder) = (Product::Postgres.database(), tempfile::tempdir().unwrap()) else { return };
+        create(&db);
+        let text = job(&db, KEEPS, KEEPS).replace(&db.jdbc("copy"), &(db.jdbc("copy") + guarantee));
+        std::fs::write(folder.path().join("job.sql"), text).unwrap();
+        let command = || {
+            let mut command = flott(&["sql", "--state", "state", "-f", "job.sql"]);
+            command.current_dir(&folder);
+            command
+        };
+        let first = Group::spawn(&mut command());
+        eventually(|| wrong(&db), [""; 0]);
+        drop(first);
+        db.run("DELETE FROM t WHERE id < 10");
+        eventually(|| db.try_rows(&format!("SELECT pg_drop_replication_slot('{}')", db.name)).is_ok(), true);
+        if guarantee.is_empty() {
+            let _second = Group::spawn(&mut command());
+            eventually(|| wrong(&db), [""; 0]);
+        } else {
+            // The second start has a checkpoint of the first, at most.
+            for _ in 0..2 {
+                let said = run(&mut command()).stderr;
+                assert!(said.contains("gets its changes before their checkpoint"), "{said}");
+            }
+        }
+    }
 }
 
 #[test]

@@ -275,7 +275,13 @@ impl<D: Followed> Upstream for Opened<D> {
             D::capture(Capture {
                 tables,
                 settings,
-                output: Output { feeder: feeder.clone(), sent, completed: shared, has_met_barrier },
+                output: Output {
+                    feeder: feeder.clone(),
+                    sent,
+                    completed: shared,
+                    has_met_barrier,
+                    is_replaying: Arc::default(),
+                },
                 job: JobId(reader.job),
                 attempt: reader.attempt,
                 is_restored,
@@ -309,6 +315,7 @@ impl<D: Followed> Log for Running<D> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Result<Poll<Vec<(u32, ChangeBatch)>>> {
         match self.feed.poll(cx)? {
             Poll::Pending => Ok(Poll::Pending),
+            Poll::Ready(Item::Replayed) => Ok(Poll::Ready(Vec::new())),
             Poll::Ready(Item::Ended) => Err(Error::internal("the capture of a pipeline has ended")),
             Poll::Ready(Item::Rows(batches, step)) => {
                 self.step = Some(step);

@@ -3,7 +3,7 @@
 //! A database implements [`Database`]: it reads its options, and captures on a thread. [`connector`] makes a table
 //! connector of it. `table` has the options and patterns, `scan` the part in a job's graph, and `source` its one task.
 //! A capture decodes into [`Batches`], and hands them to its [`Output`] with the progress that they make. `digest`
-//! sums up the rows that were sent, and `kept` holds them for a resync.
+//! sums up the rows that were sent, and `kept` holds them for a resync, which is refused during a `replay`.
 //! A pipeline reads the log through `follow`, and hears of DDL from a `follower`.
 //!
 //! Callers: the crates of databases. No protocol belongs here.
@@ -19,6 +19,7 @@ mod output;
 mod pattern;
 mod progress;
 mod reader;
+mod replay;
 mod requests;
 mod scan;
 mod source;

@@ -26,6 +26,7 @@ pub(crate) type Step<P> = Box<dyn Fn(&mut P) + Send>;
 
 pub(crate) enum Item<P> {
     Rows(Vec<Tagged>, Step<P>),
+    Replayed,
     Ended,
 }
 
@@ -37,6 +38,7 @@ pub struct Output<P> {
     pub(crate) sent: Arc<Mutex<P>>,
     pub(crate) completed: Arc<Mutex<Option<P>>>,
     pub(crate) has_met_barrier: Arc<AtomicBool>,
+    pub(crate) is_replaying: Arc<AtomicBool>,
 }
 
 impl<P: Progress> Output<P> {
@@ -92,6 +94,19 @@ impl<P: Progress> Output<P> {
     /// Whether a checkpoint has begun during this attempt.
     pub fn has_met_barrier(&self) -> bool {
         self.has_met_barrier.load(Ordering::Relaxed)
+    }
+
+    /// Whether the task waits for [`end_replay`](Self::end_replay).
+    #[doc(hidden)]
+    pub fn is_replaying(&self) -> bool {
+        self.is_replaying.load(Ordering::Relaxed)
+    }
+
+    /// Call it once all is sent that the log had at some time during this attempt.
+    #[doc(hidden)]
+    pub fn end_replay(&self) -> Result<()> {
+        self.is_replaying.store(false, Ordering::Relaxed);
+        self.feeder.send(Item::Replayed)
     }
 
     /// Set once the task has ended. The task waits two seconds for the capture to return.

@@ -19,6 +19,7 @@ use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 
 use crate::output::{Item, Output, SNAPSHOT_BEGINS, SNAPSHOTS_END, Tagged};
+use crate::replay::{self, Replay};
 use crate::requests::{self, Desk, request_files};
 use crate::source::{CaptureSource, Split};
 use crate::{Capture, Database, Progress as _, decode_progress, encode_progress};
@@ -41,6 +42,7 @@ pub(crate) struct Reader<D: Database> {
     /// Not known before the capture has compared its progress with the job's tables.
     cut: Cut,
     desk: Arc<Desk>,
+    replay: Replay,
     /// The files of requests that were taken, each with the checkpoints that have completed since.
     files: Vec<(PathBuf, u32)>,
     /// For each table that was truncated, and for all together.
@@ -64,6 +66,7 @@ impl<D: Database> Reader<D> {
     pub fn new(source: CaptureSource<D>, ctx: &OperatorContext) -> Self {
         Reader {
             desk: Desk::open(&source.tables, ctx.task.snapshots.last_commit_waits()),
+            replay: Replay::new(&source.tables, ctx.task.job),
             source,
             ctx: ctx.clone(),
             progress: None,
@@ -87,11 +90,12 @@ impl<D: Database> Reader<D> {
         let (sent, metrics) = (Arc::new(Mutex::new(progress.clone())), self.ctx.metrics.clone());
         let (completed, has_met_barrier) = (Arc::new(Mutex::new(None)), self.has_met_barrier.clone());
         let owes_end = source.tables.iter().any(|table| table.keeps_rows);
+        let is_replaying = Arc::new(AtomicBool::new(self.replay.is_due()));
         self.progress = Some(progress);
         let running = self.running.insert(Running { feed, completed: completed.clone(), alive, owes_end });
         running.feed.spawn("flott-capture", move |feeder| {
             let (_lives, CaptureSource { tables, settings, implied_for, .. }) = (lives, source);
-            let output = Output { feeder: feeder.clone(), sent, completed, has_met_barrier };
+            let output = Output { feeder: feeder.clone(), sent, completed, has_met_barrier, is_replaying };
             D::capture(Capture {
                 tables,
                 settings,
@@ -161,7 +165,9 @@ impl<D: Database> Reader<D> {
             return Err(error);
         }
         *unfinished += 1;
-        self.resync(truncated.map(|at| vec![at]), error.message().split(';').next().unwrap_or_default())
+        let cause = error.message().split(';').next().unwrap_or_default();
+        self.replay.allow_resync(cause)?;
+        self.resync(truncated.map(|at| vec![at]), cause)
     }
 
     /// A file stays until a checkpoint that began after its request is complete.
@@ -201,8 +207,9 @@ impl<D: Database> SourceReader for Reader<D> {
             ));
         }
         self.ctx.task.splits.set_unordered(true);
+        self.replay.restore(&split);
         self.start(
-            if split.is_empty() { Default::default() } else { decode_progress(&split)? },
+            if split.is_empty() { Default::default() } else { decode_progress(replay::parts(&split).1)? },
             !split.is_empty(),
         )
     }
@@ -211,7 +218,8 @@ impl<D: Database> SourceReader for Reader<D> {
         let requested = {
             let mut notes = lock(&self.desk.notes);
             notes.waker = Some(cx.waker().clone());
-            if self.running.is_some() { std::mem::take(&mut notes.requested) } else { Default::default() }
+            let may_resync = self.running.is_some() && !self.replay.is_due();
+            if may_resync { std::mem::take(&mut notes.requested) } else { Default::default() }
         };
         if !requested.is_empty() {
             return self.resync(Some(requested.into_iter().collect()), "flott resync has asked for it");
@@ -220,6 +228,11 @@ impl<D: Database> SourceReader for Reader<D> {
             match running.feed.poll(cx) {
                 Err(error) => return self.mend(error),
                 Ok(Poll::Pending) => return Ok(Poll::Pending),
+                Ok(Poll::Ready(Item::Replayed)) => {
+                    self.replay.end();
+                    // Requests have waited for it.
+                    cx.waker().wake_by_ref();
+                }
                 Ok(Poll::Ready(Item::Ended)) => {
                     (self.running, self.progress) = (None, None);
                     self.set_cut(Cut::Whole);
@@ -255,11 +268,12 @@ impl<D: Database> SourceReader for Reader<D> {
         self.has_met_barrier.store(true, Ordering::Relaxed);
         let encode =
             |progress| encode_progress(progress).expect("progress is plain data, which postcard writes");
-        self.progress.iter().map(encode).collect()
+        self.progress.iter().map(|progress| self.replay.split(encode(progress))).collect()
     }
 
     fn checkpoint_completed(&mut self, _checkpoint: u64, splits: &[Split]) -> Result<()> {
-        match (&self.running, &self.progress, splits) {
+        let splits = Vec::from_iter(splits.iter().map(|split| replay::parts(split).1));
+        match (&self.running, &self.progress, &splits[..]) {
             (Some(running), _, [split]) => *lock(&running.completed) = Some(decode_progress(split)?),
             (None, Some(progress), [split]) if *split == encode_progress(progress)? => {
                 self.start(progress.clone(), true)?;

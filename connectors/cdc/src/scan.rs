@@ -88,6 +88,11 @@ impl<D: Database> Scan for Reading<D> {
         Some(Box::new(Reading::<D>(Arc::new((Table { is_copied: true, ..table }, settings)))))
     }
 
+    fn written_at_once(&self) -> Option<Box<dyn Scan>> {
+        let (table, settings) = (*self.0).clone();
+        Some(Box::new(Reading::<D>(Arc::new((Table { is_written_at_once: true, ..table }, settings)))))
+    }
+
     fn build(&self, env: &StreamEnv, request: ScanRequest) -> Result<ChangeStream> {
         let uid = format!("{} capture", request.uid);
         Ok(build::<D>(env, vec![(self.0.clone(), request)], |_| uid).remove(0))

@@ -12,7 +12,7 @@ use crate::output::Tagged;
 use crate::reader::Reader;
 use crate::{Database, Startup, Table};
 
-/// The encoded progress; empty at the start.
+/// The encoded progress, after what `replay` adds. It is empty at the start.
 pub(crate) type Split = Vec<u8>;
 
 #[derive_where(Clone)]

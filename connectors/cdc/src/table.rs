@@ -12,6 +12,7 @@ use crate::batches::Metadata;
 use crate::{Database, Event, Follower, Origin, Pattern};
 
 const KEEP_ROWS: &str = "scan.keep-rows";
+pub(crate) const TRUST_SNAPSHOT: &str = "scan.trust-snapshot";
 
 /// The options of all databases. `table-name` is here; the address and [`Database::NAMESPACE`] are not.
 pub const OPTIONS: &[OptionSpec] = &[
@@ -30,6 +31,11 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         KEEP_ROWS,
         "Keeps all rows in state, so that a new snapshot can mend a lost log or a `TRUNCATE`.",
+    )
+    .default("false"),
+    OptionSpec::new(
+        TRUST_SNAPSHOT,
+        "Says that no sink was written after the restored snapshot, which allows a resync.",
     )
     .default("false"),
     OptionSpec::new(
@@ -115,6 +121,8 @@ pub struct Table {
     pub(crate) is_append_only: bool,
     pub(crate) skipped: Skipped,
     pub(crate) keeps_rows: bool,
+    pub(crate) trusts_snapshot: bool,
+    pub(crate) is_written_at_once: bool,
 }
 
 /// The changes of the log that are left out.
@@ -158,6 +166,8 @@ impl Table {
             is_append_only: options.flag("scan.read-changelog-as-append-only.enabled")?,
             skipped: skipped(options)?,
             keeps_rows: options.flag(KEEP_ROWS)?,
+            trusts_snapshot: options.flag(TRUST_SNAPSHOT)?,
+            is_written_at_once: false,
         };
         table.check_keeping().map(|()| table)
     }

@@ -170,6 +170,12 @@ pub trait Scan {
         None
     }
 
+    /// A scan for a job whose sinks can keep changes of a failed attempt.
+    #[doc(hidden)]
+    fn written_at_once(&self) -> Option<Box<dyn Scan>> {
+        None
+    }
+
     /// The size of a bounded table, if it can be estimated quickly. Only the client asks, so this may read files or ask
     /// a server, with a deadline.
     fn statistics(&self) -> Option<Statistics> {

@@ -82,8 +82,13 @@ fn session(capture: &Capture<MySql>) -> Result<()> {
     let mut dump = progress.position.as_mut().map(follow).transpose()?;
     let mut log = Log::new(capture, server, progress)?;
     snapshot::run(&mut log, dump.as_mut())?;
-    match &mut dump {
-        Some(dump) => log.read(dump, None),
-        None => Ok(()),
+    let Some(dump) = &mut dump else { return Ok(()) };
+    if capture.output.is_replaying() && !log.must_replan {
+        let end = log.server.mark()?.position;
+        log.read(dump, Some(&end))?;
+        if log.position().order() >= end.order() {
+            capture.output.end_replay()?;
+        }
     }
+    log.read(dump, None)
 }

@@ -58,6 +58,10 @@ pub fn read(
     if let Some(found) = slot::find(&mut control, &slot.name)? {
         found.check_holds(&slot.name, progress.position.from)?;
     }
+    let mut replay_end: Option<Lsn> = None;
+    if capture.output.is_replaying() {
+        replay_end = Some(row(&mut control, "SELECT pg_current_wal_flush_lsn()")?.parsed()?);
+    }
     let (now, sent, is_temporary) = (Instant::now(), progress.position, slot.is_temporary);
     let changes = Changes::new(capture, catalog, control, progress, capture.batches().with_digests());
     let mut stream = Stream {
@@ -89,6 +93,9 @@ pub fn read(
         }
         if is_idle || now - stream.sent_at >= LINGER {
             stream.send()?;
+        }
+        if replay_end.take_if(|end| *end <= stream.sent.from).is_some() {
+            capture.output.end_replay()?;
         }
         if now - stream.told_at >= STATUS_INTERVAL {
             capture.output.stop().check()?;

@@ -86,13 +86,7 @@ impl Plan {
 
     /// Whether a sink shows its rows at checkpoints, and asks for none.
     pub fn commits_at_checkpoints(&self) -> bool {
-        self.sinks().any(|sink| {
-            let option = |key: &str| sink.info.options.get(key).map(|value| value.to_ascii_lowercase());
-            let stages = ["jdbc", "clickhouse"].contains(&&*option("connector").unwrap_or_default());
-            let guarantee = option("sink.delivery-guarantee").or(option("sink.semantic"));
-            matches!(sink.write.delivery(), Delivery::Unstated | Delivery::InTransactions)
-                && guarantee.map_or(stages, |word| word.starts_with("exactly"))
-        })
+        self.sinks().any(commits_at_checkpoints)
     }
 
     /// Equal for jobs that read and write the same tables.
@@ -131,6 +125,19 @@ impl Plan {
                 !sink.info.primary_key.is_empty() && matches!(self.route(at, sink), Route::AtOnce)
             }
             _ => false,
+        })
+    }
+
+    /// Whether a table can keep captured changes of a failed attempt: as its rows, or as a changelog.
+    pub(super) fn shows_captures_at_once(&self) -> bool {
+        let follow = self.follow_captures();
+        self.nodes.iter().enumerate().any(|(at, (node, _))| {
+            let Step::Sink(sink) = &node.step else { return false };
+            let connector = sink.info.options.get("connector").map_or("", String::as_str);
+            let keeps_nothing = ["print", "blackhole"].contains(&connector);
+            follow[at]
+                && matches!(self.route(at, sink), Route::AtOnce)
+                && !(keeps_nothing || FILE_CONNECTORS.contains(&connector) || commits_at_checkpoints(sink))
         })
     }
 
@@ -259,6 +266,14 @@ impl Plan {
             _ => None,
         })
     }
+}
+
+fn commits_at_checkpoints(sink: &Sink) -> bool {
+    let option = |key: &str| sink.info.options.get(key).map(|value| value.to_ascii_lowercase());
+    let stages = ["jdbc", "clickhouse"].contains(&&*option("connector").unwrap_or_default());
+    let guarantee = option("sink.delivery-guarantee").or(option("sink.semantic"));
+    matches!(sink.write.delivery(), Delivery::Unstated | Delivery::InTransactions)
+        && guarantee.map_or(stages, |word| word.starts_with("exactly"))
 }
 
 /// Takes over the state that 0.1.3 kept for a sink with `exactly-once`.

@@ -35,12 +35,15 @@ pub struct Scans<'a> {
 impl<'a> Scans<'a> {
     pub fn new(plan: &'a Plan, uids: &'a [String]) -> Self {
         let (mut sources, mut adapted, journals) = (BTreeMap::new(), BTreeMap::new(), plan.journals());
+        let is_at_once = plan.shows_captures_at_once();
         for (at, (node, _)) in plan.nodes.iter().enumerate() {
             let Step::Scan(source) = &node.step else { continue };
             let filters = plan.readers(at).map(|(_, reader)| reader.filter());
             let pruned = source.pruned(filters, &plan.settings);
             let ordered = journals[at].then(|| pruned.as_ref().unwrap_or(source).scan.in_order()).flatten();
             let ordered = ordered.or_else(|| source.scan.copied_by_key().filter(|_| plan.only_copies(at)));
+            let at_once = is_at_once.then(|| ordered.as_deref().unwrap_or(&*source.scan).written_at_once());
+            let ordered = at_once.flatten().or(ordered);
             adapted.extend(ordered.map(|scan| source.with_scan(scan)).or(pruned).map(|source| (at, source)));
             sources.insert(at, &**source);
         }

@@ -1,0 +1,102 @@
+//! Whether a restored job's sinks may be ahead of its state. A resync skips the log, so it would leave their later rows.
+
+use flott_dataflow::lease::LINEAGE;
+use flott_schema::ids::JobId;
+use flott_schema::{Error, Result};
+
+use crate::Table;
+use crate::table::TRUST_SNAPSHOT;
+
+/// Starts a split that has the name of its job before the progress. No progress has this version.
+const SIGNED: u8 = u8::MAX;
+
+pub(crate) struct Replay {
+    /// Equal for all attempts of a job, and all runs with one `--state`. `None` if no resync is ever refused.
+    job: Option<String>,
+    is_written_at_once: bool,
+    is_due: bool,
+}
+
+impl Replay {
+    pub fn new(tables: &[Table], job: JobId) -> Self {
+        let is_guarded =
+            tables.iter().any(|table| table.keeps_rows) && !tables.iter().any(|table| table.trusts_snapshot);
+        Replay {
+            job: is_guarded.then(|| LINEAGE.get().cloned().unwrap_or_else(|| job.to_string())),
+            is_written_at_once: tables.iter().any(|table| table.is_written_at_once),
+            is_due: false,
+        }
+    }
+
+    /// A job restores only its latest checkpoint by itself. Any other snapshot may be an older one.
+    pub fn restore(&mut self, split: &[u8]) {
+        let is_own = parts(split).0 == self.job.as_deref();
+        self.is_due = self.job.is_some() && !split.is_empty() && (self.is_written_at_once || !is_own);
+    }
+
+    /// Whether the capture has yet to pass all that earlier attempts can have read.
+    pub fn is_due(&self) -> bool {
+        self.is_due
+    }
+
+    pub fn end(&mut self) {
+        self.is_due = false;
+    }
+
+    /// The split for an encoded progress. It names no job during a replay, so that a restore of it replays too.
+    pub fn split(&self, progress: Vec<u8>) -> Vec<u8> {
+        let Some(job) = self.job.as_ref().filter(|_| !self.is_due) else { return progress };
+        [postcard::to_extend(job, vec![SIGNED]).expect("postcard writes any text"), progress].concat()
+    }
+
+    /// Fails if a resync for this `cause` could leave rows in a sink.
+    pub fn allow_resync(&self, cause: &str) -> Result<()> {
+        let reason = match self {
+            Replay { is_due: false, .. } => return Ok(()),
+            Replay { is_written_at_once: true, .. } => "a sink gets its changes before their checkpoint",
+            _ => "the job started from a snapshot of another job",
+        };
+        Err(Error::configuration(format!(
+            "{cause}. A resync would keep rows that were written after the restored snapshot, since {reason}"
+        ))
+        .about(TRUST_SNAPSHOT)
+        .with_remedy(format!(
+            "if none were, as after `flott stop`, restore it once with the table's option '{TRUST_SNAPSHOT}' = 'true'; \
+             otherwise empty the job's sinks and start it without its state"
+        )))
+    }
+}
+
+/// The job that a split names, and its encoded progress.
+pub(crate) fn parts(split: &[u8]) -> (Option<&str>, &[u8]) {
+    let signed = split.strip_prefix(&[SIGNED]).and_then(|rest| postcard::take_from_bytes(rest).ok());
+    signed.map_or((None, split), |(job, progress)| (Some(job), progress))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn restored(job: &str, is_written_at_once: bool, split: &[u8]) -> Replay {
+        let mut replay = Replay { job: Some(job.into()), is_written_at_once, is_due: false };
+        replay.restore(split);
+        replay
+    }
+
+    #[test]
+    fn the_stored_form_is_frozen() {
+        assert_eq!(restored("ab", false, &[]).split(vec![2, 7]), b"\xff\x02ab\x02\x07");
+        assert_eq!(parts(b"\xff\x02ab\x02\x07"), (Some("ab"), &[2, 7][..]));
+        assert_eq!(parts(&[2, 7]), (None, &[2, 7][..]));
+    }
+
+    #[test]
+    fn a_replay_outlasts_the_checkpoints_that_are_taken_during_it() {
+        let of_a = restored("a", false, &[]).split(vec![2]);
+        assert!(!restored("a", false, &of_a).is_due() && restored("a", true, &of_a).is_due());
+        let mut b = restored("b", false, &of_a);
+        assert!(restored("b", false, &b.split(vec![2])).allow_resync("lost").is_err());
+        b.end();
+        assert!(restored("b", false, &b.split(vec![2])).allow_resync("lost").is_ok());
+    }
+}
