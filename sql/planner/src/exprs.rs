@@ -135,7 +135,7 @@ pub fn unique_name(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
 }
 
 /// Whether a cast keeps values apart and in order, so that the cast back restores them.
-fn widens(from: &Type, to: &Type) -> bool {
+pub fn widens(from: &Type, to: &Type) -> bool {
     let digits = |ty: &Type| match *ty {
         Type::TinyInt => Some((3, 0)),
         Type::SmallInt => Some((5, 0)),

@@ -1,11 +1,13 @@
-//! A complete join side in memory, with a hash index.
+//! A complete join side in memory, with a hash index. Inequalities find the rows of a large key in order.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_schema::Result;
 
-use super::pairs::{Probe, Shape, Stored};
+use super::pairs::{Probe, Shape, Sorted, Stored};
+use crate::batch::join::ordered::{Ordered, limits_of};
 use crate::row::token::{items, put_bytes};
 use crate::row::{BATCH_ROWS, Encoder, Output};
 use crate::state::RecordTable;
@@ -26,10 +28,16 @@ impl HashBuilder {
         for slot in keys.slots() {
             let (list, start) = (std::mem::take(keys.value_mut(slot)), rows.rows() as u32);
             items(&list).for_each(|rest| rows.push(RowKind::Insert, &[keys.get(slot).1, rest]));
-            ranges.push(start..rows.rows() as u32);
+            ranges.push([start, rows.rows() as u32]);
         }
         let matches = vec![0; if shape.outer[side] { rows.rows() } else { 0 }];
-        Ok(Hashed { side, keys, ranges, stored: Stored { columns: rows.finish()?, matches } })
+        let (all, mut sorted) = (ChangeBatch::new(rows.rows(), rows.finish()?)?, None);
+        if let Some(condition) = shape.condition.as_ref().filter(|condition| condition.has_operands()) {
+            let mut rows = Vec::from_iter(0..all.len() as u32);
+            let ordered = Ordered::new(&ranges, &mut rows, || condition.operands_for(side, side, &all));
+            sorted = ordered.map(|ordered| Arc::new(Sorted { ordered, rows }));
+        }
+        Ok(Hashed { side, keys, ranges, sorted, stored: Stored { columns: all.columns().to_vec(), matches } })
     }
 }
 
@@ -37,14 +45,16 @@ pub struct Hashed {
     pub side: usize,
     keys: RecordTable,
     /// The rows of each slot.
-    ranges: Vec<Range<u32>>,
+    ranges: Vec<[u32; 2]>,
+    sorted: Option<Arc<Sorted>>,
     pub stored: Stored,
 }
 
 impl Hashed {
     /// The rows with an encoded key.
     pub fn rows_of(&mut self, key: &[u8]) -> Range<u32> {
-        self.keys.probe(0, key).map_or(0..0, |slot| self.ranges[slot as usize].clone())
+        let [start, end] = self.keys.probe(0, key).map_or([0; 2], |slot| self.ranges[slot as usize]);
+        start..end
     }
 
     /// Starts joining a batch of the other side.
@@ -58,7 +68,14 @@ impl Hashed {
     }
 
     pub fn probe_with(&self, shape: &Shape, batch: ChangeBatch, candidates: Vec<Range<u32>>) -> Probe {
-        Probe::new(shape, 1 - self.side, batch, candidates, [shape.outer[1 - self.side], false])
+        let mut probe =
+            Probe::new(shape, 1 - self.side, batch, candidates, [shape.outer[1 - self.side], false]);
+        if let (Some(sorted), Some(condition)) = (&self.sorted, &shape.condition) {
+            let limits =
+                limits_of(&condition.operands_for(self.side, probe.side, &probe.batch), probe.batch.len());
+            probe.search(sorted.clone(), limits);
+        }
+        probe
     }
 
     /// Emits the rows of an outer side that nothing matched.

@@ -1,5 +1,6 @@
 //! Joins. Input 0 is the left side; the output has all left columns, then all right ones.
 
+mod bounds;
 mod changes;
 mod clocked;
 mod dynamic_filter;
@@ -11,6 +12,7 @@ mod multi;
 pub(crate) mod pairs;
 mod partners;
 mod prefilter;
+mod search;
 mod side;
 mod streaming;
 mod temporal;

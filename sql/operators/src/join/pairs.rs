@@ -11,6 +11,7 @@ use flott_schema::Result;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
+use crate::batch::join::ordered::{Limits, Ordered};
 use crate::row::{BATCH_ROWS, Output, arrow_error, is_added};
 
 /// Stands for the missing row of an outer join.
@@ -30,10 +31,22 @@ pub trait Condition: std::fmt::Debug + Send + Sync {
     fn reads(&self, column: usize) -> bool;
     fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer>;
 
+    /// Whether it has any [`operands`](Self::operands).
+    fn has_operands(&self) -> bool {
+        false
+    }
+
     /// For rows of one side, its operands in two inequalities that the condition implies: `left <= right`, and
     /// `left >= right`. Either is missing if there is none, or if it cannot be computed for all rows.
-    fn operands(&self, _side: usize, _rows: &ChangeBatch, _now_ms: i64) -> [Option<ArrayRef>; 2] {
+    fn operands(&self, _side: usize, _rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
         [None, None]
+    }
+
+    /// The same, for a search among the rows of the side `stored`. First comes the inequality in which those are smaller.
+    fn operands_for(&self, stored: usize, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
+        let mut operands = self.operands(side, rows);
+        operands.rotate_left(stored);
+        operands
     }
 
     /// For a join that tests each pair once when it comes, and once when it goes. An error may then be sent aside.
@@ -117,6 +130,12 @@ pub fn gather(
     ChangeBatch::new(pairs.len(), all)
 }
 
+/// The stored rows in the order of a search.
+pub struct Sorted {
+    pub ordered: Ordered,
+    pub rows: Vec<u32>,
+}
+
 /// A batch that is being joined with stored rows.
 pub struct Probe {
     pub side: usize,
@@ -126,6 +145,8 @@ pub struct Probe {
     pub matches: Vec<u64>,
     /// Whether unmatched rows of this side and of the stored side are padded right away.
     pads: [bool; 2],
+    /// If set, candidates are positions in that order. Each row has its limits.
+    search: Option<(Arc<Sorted>, Vec<Limits>)>,
     next: usize,
 }
 
@@ -140,7 +161,15 @@ impl Probe {
         if let Some(nulls) = shape.null_keys(batch.columns()) {
             (!nulls.inner()).set_indices().for_each(|row| candidates[row] = 0..0);
         }
-        Probe { side, matches: vec![0; batch.len()], batch, candidates, pads, next: 0 }
+        Probe { side, matches: vec![0; batch.len()], batch, candidates, pads, search: None, next: 0 }
+    }
+
+    /// Leaves each row only the candidates within its limits.
+    pub fn search(&mut self, sorted: Arc<Sorted>, limits: Vec<Limits>) {
+        for (candidates, limits) in self.candidates.iter_mut().zip(&limits) {
+            *candidates = sorted.ordered.narrowed([candidates.start, candidates.end], *limits);
+        }
+        self.search = Some((sorted, limits));
     }
 
     pub fn gather(
@@ -162,7 +191,16 @@ impl Probe {
         let mut pairs = Vec::with_capacity(self.batch.len());
         while let Some(candidates) = self.candidates.get_mut(self.next) {
             let room = BATCH_ROWS - pairs.len();
-            candidates.take(room).for_each(|other| pairs.push([self.next as u32, other]));
+            let add = |other| pairs.push([self.next as u32, other]);
+            match &self.search {
+                None => candidates.take(room).for_each(add),
+                Some((sorted, limits)) => {
+                    std::iter::from_fn(|| sorted.ordered.next(candidates, limits[self.next]))
+                        .take(room)
+                        .map(|at| sorted.rows[at as usize])
+                        .for_each(add)
+                }
+            }
             if candidates.start < candidates.end {
                 break;
             }

@@ -30,6 +30,14 @@ pub enum Place {
     Flat(u32),
     Short(u32),
     Page(Cursor),
+    /// The bytes of a log from a start to an end.
+    Span(u32, [u32; 2]),
+}
+
+impl Place {
+    pub fn page(self) -> Option<Cursor> {
+        if let Place::Page(cursor) = self { Some(cursor) } else { None }
+    }
 }
 
 /// The rows of a key: those that are at hand, and the first of its pages.
@@ -176,6 +184,11 @@ impl Side {
         Ok(all)
     }
 
+    /// Whether it is a log of more than so many bytes, whose rows never move.
+    pub fn is_large_log(&self, place: Place, bytes: usize) -> bool {
+        self.writes_flat && matches!(place, Place::Flat(slot) if self.flat.get(slot).2.len() > bytes)
+    }
+
     /// Where the rows of a slot of `lists` start.
     #[inline]
     pub fn start(&self, slot: u32) -> Option<Place> {
@@ -191,6 +204,7 @@ impl Side {
     pub fn read(&mut self, place: Place, mut visit: impl FnMut(usize, &[u8])) -> Result<Option<Place>> {
         let value = match place {
             Place::Flat(slot) => self.flat.get(slot).2,
+            Place::Span(slot, [start, end]) => &self.flat.get(slot).2[start as usize..end as usize],
             Place::Short(slot) => self.lists.keys.get(slot).2,
             Place::Page(cursor) => {
                 let next =
@@ -205,6 +219,7 @@ impl Side {
     pub fn bytes_mut(&mut self, place: Place) -> Result<&mut [u8]> {
         match place {
             Place::Flat(slot) => Ok(self.flat.value_mut(slot)),
+            Place::Span(slot, [start, _]) => Ok(&mut self.flat.value_mut(slot)[start as usize..]),
             Place::Short(slot) => Ok(self.lists.keys.value_mut(slot)),
             Place::Page(cursor) => self.lists.pages.page_mut(cursor),
         }

@@ -1,7 +1,7 @@
 //! The symmetric hash join of two changelogs, and the interval join.
 //!
 //! A stored row starts with its match count if its side is outer. A batch first meets the partners that are at hand,
-//! then the pages of hot keys, a chunk at a time. Then it is stored.
+//! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities, a `search` picks those pages.
 
 use std::collections::VecDeque;
 
@@ -15,8 +15,10 @@ use super::interval::{Expiry, Interval};
 use super::meeting::{Meeting, Run};
 use super::pairs::{PADDING, Shape, Stored, part_rows};
 use super::partners::{COUNT_BYTES, Partners};
+use super::search::{SMALL_LOG_BYTES, Search, Visits};
 use super::side::{Found, Layout, Place, Side};
 use crate::amend::{Matched, match_retractions};
+use crate::batch::join::ordered::Limits;
 use crate::lists::{Identity, Lists};
 use crate::row::{Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RowsByKey, Ttl};
@@ -78,6 +80,17 @@ impl StreamingJoin {
     }
 }
 
+/// Which rows some changes meet, from a place on.
+#[derive(Clone, Copy, PartialEq)]
+enum Reach {
+    All,
+    Block,
+    /// The blocks that a search finds.
+    Searched,
+    /// The same, for changes that follow others of their key.
+    SearchedAgain,
+}
+
 /// A part of a batch that is being joined.
 struct Part {
     meeting: Meeting,
@@ -87,7 +100,9 @@ struct Part {
     changes: Vec<Change>,
     stored: Stored,
     /// Stored rows that are not decoded yet, with the slot of their key and the changes that meet them.
-    later: VecDeque<(u32, Place, Vec<Change>)>,
+    later: VecDeque<(u32, Place, Reach, Vec<Change>)>,
+    /// Of each row, once a search has needed them.
+    limits: Vec<Limits>,
     /// The changes in `later`, which can only be padded after it.
     unfinished: Vec<Change>,
 }
@@ -97,6 +112,7 @@ struct Joining {
     spec: StreamingJoin,
     sides: [Side; 2],
     partners: [Partners; 2],
+    searches: [Option<Search>; 2],
     interval: Option<Interval>,
     /// Snapshots of regular joins have these tables too, though empty.
     idle_timers: Vec<Deadlines>,
@@ -113,13 +129,15 @@ impl Spec for StreamingJoin {
         let (budget, shape) = (Budget::default(), &self.shape);
         let side = |side: usize, name: &str| Side::open(ctx, name, &budget, ttl.of(side), self.layout(side));
         let idle = ["left", "right"].into_iter().filter(|_| self.expiry.is_none());
+        let partners = |at: usize| Partners::new(&shape.types[at], shape.outer[at], self.expiry.is_some());
+        let ordered = shape.condition.as_ref().filter(|on| on.has_operands() && self.expiry.is_none());
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
             // An update that changes nothing still renews its row, here and in later operators.
             spec: StreamingJoin { cancels: self.cancels && ttl == Ttl::default(), ..self.clone() },
             sides: [side(0, "left")?, side(1, "right")?],
-            partners: [0, 1]
-                .map(|at| Partners::new(&shape.types[at], shape.outer[at], self.expiry.is_some())),
+            partners: [0, 1].map(partners),
+            searches: [0, 1].map(|at| ordered.map(|on| Search::new(ctx, at, on.clone(), partners(at)))),
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
             idle_timers: idle.map(|name| Deadlines::open(ctx, name)).collect::<Result<_>>()?,
             waiting: None,
@@ -180,38 +198,45 @@ impl Joining {
             is_probed[slots[row] as usize] = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
         }
         let probed: Vec<u32> = keys.slots().filter(|slot| is_probed[*slot as usize]).collect();
-        // For each slot, its candidates, and its position in `later` if it has more.
-        let (mut candidates, mut later) = (vec![(0..0, None); slot_count], VecDeque::new());
-        for (slot, Found { at_hand, pages }) in probed.iter().zip(other.find(keys, &probed)?) {
-            let start = partners.rows();
+        // For each slot, its candidates, and its positions in `later` if it has more.
+        let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
+        let reach = if self.searches[1 - side].is_some() { Reach::Searched } else { Reach::All };
+        for (slot, Found { mut at_hand, pages }) in probed.iter().zip(other.find(keys, &probed)?) {
+            let (start, first) = (partners.rows(), later.len() as u32);
+            let log =
+                at_hand[0].take_if(|at| reach == Reach::Searched && other.is_large_log(*at, SMALL_LOG_BYTES));
             at_hand
                 .into_iter()
                 .flatten()
                 .try_for_each(|at| partners.add(other, keys.get(*slot).1, at).map(drop))?;
             let more =
                 pages.or(at_hand[0].filter(|at| self.interval.is_some() && Interval::is_sliced(other, *at)));
-            candidates[*slot as usize] = (start..partners.rows(), more.map(|_| later.len()));
-            later.extend(more.map(|place| (*slot, place, Vec::new())));
+            for place in log.into_iter().chain(more) {
+                later.push_back((*slot, place, reach, Vec::new()));
+            }
+            candidates[*slot as usize] = (start..partners.rows(), first..later.len() as u32);
         }
         self.part_rows[side] = part_rows(batch.len(), slot_count, partners.bytes + 1);
         let mut unfinished = Vec::new();
         let run = |&change: &Change| {
             let (candidates, more) = candidates[slots[change.row()] as usize].clone();
-            if let Some(at) = more {
-                later[at].2.push(change);
+            let is_last = more.is_empty();
+            if !is_last {
+                more.for_each(|at| later[at as usize].3.push(change));
                 unfinished.push(change);
             }
-            Run { change, candidates, is_last: more.is_none() }
+            Run { change, candidates, is_last }
         };
         let pads = [side, 1 - side].map(|side| spec.shape.outer[side] && spec.expiry.is_none());
         let mut meeting = Meeting::new(side, batch, pads);
         meeting.start(changes.iter().map(run).collect());
         if let Some(interval) = self.interval.as_ref().filter(|_| !later.is_empty()) {
             let changes = unfinished.iter().map(|change| (slots[change.row()], *change));
-            later = interval.slices(&meeting, changes, keys, other)?.into();
+            let slices = interval.slices(&meeting, changes, keys, other)?.into_iter();
+            later = slices.map(|(slot, place, changes)| (slot, place, Reach::All, changes)).collect();
         }
         let (changes, stored) = (amended.unwrap_or(changes), partners.finish()?);
-        Ok(Part { meeting, slots, changes, stored, later, unfinished })
+        Ok(Part { meeting, slots, changes, stored, later, limits: Vec::new(), unfinished })
     }
 
     /// Goes on to the next chunk of stored rows. Returns `false` if the part is joined.
@@ -223,9 +248,29 @@ impl Joining {
             return Ok(false);
         }
         while !partners.is_full()
-            && let Some((slot, place, changes)) = part.later.pop_front()
+            // A block that is twice in a chunk would have two copies of its match counts.
+            && let Some((slot, place, reach, changes)) =
+                part.later.pop_front_if(|(_, _, reach, _)| *reach != Reach::SearchedAgain || runs.is_empty())
         {
-            let (start, next) = (partners.rows(), partners.fill(other, own.keys().get(slot).1, place)?);
+            let (key, batch) = (own.keys().get(slot).1, (&part.meeting.batch, &mut part.limits));
+            if matches!(reach, Reach::Searched | Reach::SearchedAgain)
+                && let Some(search) = &mut self.searches[1 - part.meeting.side]
+                && let Some(Visits { blocks, rest }) = search.visits(other, (key, place), &changes, batch)?
+            {
+                if !rest.is_empty() {
+                    part.later.push_front((slot, place, Reach::SearchedAgain, rest));
+                }
+                blocks
+                    .into_iter()
+                    .rev()
+                    .for_each(|(at, changes)| part.later.push_front((slot, at, Reach::Block, changes)));
+                continue;
+            }
+            let start = partners.rows();
+            let next = match reach {
+                Reach::Block => partners.add(other, key, place).map(|_| None)?,
+                _ => partners.fill(other, key, place)?,
+            };
             let candidates = start..partners.rows();
             runs.extend(changes.iter().map(|&change| Run {
                 change,
@@ -233,7 +278,7 @@ impl Joining {
                 is_last: false,
             }));
             if let Some(next) = next {
-                part.later.push_front((slot, next, changes));
+                part.later.push_front((slot, next, Reach::All, changes));
             }
         }
         if part.later.is_empty() {
@@ -320,6 +365,9 @@ impl Stateful for Joining {
             return Ok(true);
         }
         self.store(part)?;
+        for (search, side) in self.searches.iter_mut().zip(&mut self.sides) {
+            search.iter_mut().for_each(|search| search.note_writes(side));
+        }
         Ok(self.waiting.is_some())
     }
 

@@ -1,7 +1,9 @@
 //! Streaming joins against nested loops. Rows have a key, a number and a value.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use arrow_array::{ArrayRef, Int64Array};
 use arrow_buffer::BooleanBuffer;
 
 use flott_dataflow::columnar::ChangeBatch;
@@ -30,6 +32,31 @@ impl Condition for On {
     fn test(&self, pairs: &ChangeBatch, _now_ms: i64) -> Result<BooleanBuffer> {
         let [left, right] = [2, 5].map(|at| integers(&pairs.columns()[at]));
         Ok(left.iter().zip(right.iter()).map(|(left, right)| self.0(*left, *right)).collect())
+    }
+}
+
+/// [`is_near`], with its inequalities. It counts the pairs, and has no operands for a batch with this value.
+#[derive(Debug, Default)]
+struct Near(AtomicUsize, Option<i64>);
+
+impl Condition for Near {
+    fn reads(&self, column: usize) -> bool {
+        column % 3 == 2
+    }
+
+    fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer> {
+        self.0.fetch_add(pairs.len(), Ordering::Relaxed);
+        On(is_near).test(pairs, now_ms)
+    }
+
+    fn has_operands(&self) -> bool {
+        true
+    }
+
+    fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
+        let values = integers(&rows.columns()[2]);
+        let shifted = |by| Arc::new(Int64Array::from_iter_values(values.iter().map(|value| value + by))) as _;
+        [[-3, 8], [0, 0]][side].map(|by| self.1.is_none_or(|bad| !values.contains(&bad)).then(|| shifted(by)))
     }
 }
 
@@ -114,6 +141,61 @@ fn any_changes_give_the_join_of_the_live_rows() {
                     (Arc::new(spec.clone()), Ttl([0; 2].map(|_| [0, 0, 900][random.below(3)])));
                 driven.restore();
             }
+        }
+    }
+}
+
+#[test]
+fn a_search_finds_the_partners_of_any_changes() {
+    for seed in 0..48 {
+        let (random, outer) = (&mut Random(seed as u64), OUTERS[seed % 4]);
+        let (retracts, values) = ([0; 2].map(|_| random.below(3) > 0), [20, 300, 3000][random.below(3)]);
+        let mut spec = join(outer, retracts, None);
+        spec.shape.condition = Some(Arc::new(Near(0.into(), Some(7))));
+        spec.unique = [0; 2].map(|_| Vec::from_iter((random.below(2) == 0).then_some(1)));
+        let ttl = Ttl([0; 2].map(|_| [0, 0, 900][random.below(3)]));
+        let mut driven = Driven::new(spec, BACKENDS[seed % 3], ttl);
+        let (mut live, mut table) = ([Vec::<Row>::new(), Vec::new()], Table::default());
+        for round in 0..40 {
+            let (side, mut changes) = (random.below(2), Vec::new());
+            for number in 0..=random.below(30) as i64 {
+                let (rows, choice) = (&mut live[side], random.below(if round < 28 { 12 } else { 4 }));
+                let mut new = [skewed_key(random), number, random.below(values) as i64];
+                if retracts[side] && !rows.is_empty() && choice < 4 {
+                    let old =
+                        rows.swap_remove(if choice == 0 { rows.len() - 1 } else { random.below(rows.len()) });
+                    changes.push(format!("-D {}", show(&old)));
+                    if choice < 3 {
+                        continue;
+                    }
+                    new = [old[0], old[1], new[2]];
+                }
+                changes.push(format!("+I {}", show(&new)));
+                rows.push(new);
+            }
+            changes.chunks(1 + random.below(30)).for_each(|part| table.apply(&driven.push(side, part)));
+            if round % 10 == 9 {
+                assert_eq!(table, expected(&live, outer, Some(is_near)), "seed {seed}, round {round}");
+            }
+            if random.below(20) == 0 {
+                driven.restore();
+            }
+        }
+    }
+}
+
+#[test]
+fn a_change_of_a_hot_key_meets_only_the_blocks_that_inequalities_allow() {
+    // The pool of the second backend is too small for an entry of each row, so only rows in order are found quickly.
+    for (kind, step) in [(BACKENDS[0], 7919), (BACKENDS[1], 1)] {
+        for (outer, retracts) in [([false; 2], [false; 2]), ([true; 2], [true, false])] {
+            let (near, mut spec) = (Arc::new(Near::default()), join(outer, retracts, None));
+            spec.shape.condition = Some(near.clone());
+            let mut driven = Driven::new(spec, kind, Ttl::default());
+            let rows = Vec::from_iter((0..1500).map(|at| format!("+I 1 0 {}", 10 * (at * step % 1500))));
+            rows.chunks(50).for_each(|rows| (0..2).for_each(|side| drop(driven.push(side, rows))));
+            let compared = near.0.load(Ordering::Relaxed);
+            assert!(compared < 1500 * 1500 / 20, "{kind:?} {outer:?} {compared}");
         }
     }
 }

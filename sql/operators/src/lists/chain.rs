@@ -26,7 +26,7 @@ pub struct Found {
     pub place: Range<usize>,
     pub item_bytes: usize,
     pub hash: u32,
-    page: u32,
+    pub page: u32,
     /// The page with the same hash before it.
     previous: u32,
 }

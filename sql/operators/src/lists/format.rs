@@ -135,12 +135,38 @@ impl Head {
 pub struct Cursor {
     pub(super) id: i64,
     pub(super) page: u32,
+    rows: u64,
 }
 
 impl Cursor {
     /// The first page, if the list is long.
     #[inline]
     pub fn of(list: &[u8]) -> Option<Cursor> {
-        Head::of(list).map(|head| Cursor { id: head.id, page: head.front })
+        Head::of(list).map(|head| Cursor::first(&head))
+    }
+
+    #[inline]
+    pub(super) fn first(head: &Head) -> Cursor {
+        Cursor { id: head.id, page: head.front, rows: head.rows }
+    }
+
+    /// Another page of its list. One that has been removed reads as empty.
+    #[inline]
+    pub fn at(self, page: u32) -> Cursor {
+        Cursor { page, ..self }
+    }
+
+    /// No other list of the task has this id, or will have it.
+    pub fn list(self) -> i64 {
+        self.id
+    }
+
+    pub fn number(self) -> u32 {
+        self.page
+    }
+
+    /// Those of the whole list.
+    pub fn rows(self) -> usize {
+        self.rows as usize
     }
 }

@@ -34,6 +34,8 @@ pub struct Pages {
     sequence: i64,
     saved: Maxima,
     buffer: Vec<u8>,
+    /// The pages that have got a row, once someone has asked for them.
+    written: Option<Vec<Cursor>>,
 }
 
 impl Pages {
@@ -60,6 +62,7 @@ impl Pages {
             sequence,
             saved,
             buffer: Vec::new(),
+            written: None,
         })
     }
 
@@ -194,7 +197,27 @@ impl Pages {
     #[inline]
     fn append(&mut self, head: &mut Head, stamp: i64, item: &[u8]) -> Result<()> {
         self.store.relax()?;
-        self.store.push(head, self.identity.as_ref().map(|identity| identity.hash(item)), stamp, item)
+        self.store.push(head, self.identity.as_ref().map(|identity| identity.hash(item)), stamp, item)?;
+        self.note(head, head.back);
+        Ok(())
+    }
+
+    #[inline]
+    fn note(&mut self, head: &Head, page: u32) {
+        if let Some(written) = &mut self.written
+            && written.last().is_none_or(|last| (last.id, last.page) != (head.id, page))
+        {
+            written.push(Cursor::first(head).at(page));
+        }
+    }
+
+    /// From now on, the pages that get a row are kept for [`Self::take_written`].
+    pub fn note_writes(&mut self) {
+        self.written.get_or_insert_default();
+    }
+
+    pub fn take_written(&mut self) -> Vec<Cursor> {
+        self.written.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     #[inline]
@@ -251,6 +274,7 @@ impl Pages {
         {
             self.store.relax()?;
             if let Some(found) = self.store.find(&head, identity, old)? {
+                self.note(&head, found.page);
                 let (page, end) = (self.store.table.value_mut(found.slot), found.place.end);
                 if found.item_bytes == new.len() {
                     page[end - new.len()..end].copy_from_slice(new);
@@ -314,7 +338,7 @@ impl Pages {
         let page = self.store.page(cursor.id, cursor.page)?;
         entries_from(page, LINKS, self.fingerprint != 0).for_each(visit);
         let next = if page.is_empty() { NO_PAGE } else { word(page, NEXT) };
-        Ok((next != NO_PAGE).then_some(Cursor { page: next, ..cursor }))
+        Ok((next != NO_PAGE).then_some(cursor.at(next)))
     }
 
     /// A page that was read, to change the headers of its rows. It is empty if it has expired since.

@@ -78,8 +78,12 @@ impl Condition for Blaming {
         self.strict.reads(column)
     }
 
-    fn operands(&self, side: usize, rows: &ChangeBatch, now_ms: i64) -> [Option<ArrayRef>; 2] {
-        self.strict.operands(side, rows, now_ms)
+    fn has_operands(&self) -> bool {
+        self.strict.has_operands()
+    }
+
+    fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
+        self.strict.operands(side, rows)
     }
 
     fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer> {

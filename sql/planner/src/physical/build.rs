@@ -225,7 +225,9 @@ impl Plan {
             let spec = extended.map_or_else(|| operator.spec(node, &self.settings), Ok)?;
             return Ok((Box::new(move |_| Ok(spec.clone())), BadPairs::Fail));
         };
-        let test = self.pair_test(at, condition, (&node.names, shape.types.concat()), None)?;
+
+        let test =
+            self.pair_test(at, condition, (&node.names, shape.types.concat()), Some(shape.types[0].len()))?;
         if let Some(spec) = passing::join(operator, &test, node, name, &self.settings) {
             return Ok((Box::new(move |_| Ok(spec.clone())), BadPairs::Counted));
         }

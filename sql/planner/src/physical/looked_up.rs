@@ -68,7 +68,7 @@ impl Plan {
             at,
             join.condition.as_ref(),
             (&self.nodes[at].0.names, join.shape.types.concat()),
-            None,
+            Some(join.shape.types[0].len()),
         )
     }
 

@@ -3,6 +3,7 @@
 mod bad_pairs;
 mod bad_rows;
 mod batch;
+mod bounds;
 mod build;
 mod capture;
 mod changelog;

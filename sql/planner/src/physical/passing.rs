@@ -139,6 +139,8 @@ pub fn errors_of(rows: &ChangeStream) -> DataStream<Failure> {
 }
 
 /// The condition of the join with this name. A pair for which it fails is no match.
+///
+/// It offers no operands: a search could skip the retraction of a pair whose error was counted.
 struct LenientCondition {
     strict: Arc<dyn Condition>,
     name: String,

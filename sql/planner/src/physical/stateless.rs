@@ -1,6 +1,6 @@
 //! Operators that only evaluate expressions.
 
-use super::inequality::Inequality;
+use super::bounds::{Bound, bounds};
 use arrow_array::Array;
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
@@ -19,7 +19,6 @@ use flott_table::row::with_time_origin;
 use flott_table::window::Assign;
 use flott_types::ZoneId;
 
-use crate::exprs::conjuncts;
 use crate::exprs::{all_of, columns};
 use crate::settings::PlannerSettings;
 
@@ -151,8 +150,8 @@ pub struct JoinCondition {
     expr: Expr,
     read: Vec<usize>,
     program: Program,
-    /// For [`Condition::operands`]: the operand of each side in each inequality.
-    bounds: [Option<[Program; 2]>; 2],
+    /// For [`Condition::operands`].
+    bounds: [Option<Bound>; 2],
 }
 
 impl JoinCondition {
@@ -171,12 +170,8 @@ impl JoinCondition {
     }
 
     /// Lets a join search by the condition's inequalities.
-    pub fn with_bounds(mut self, left_width: usize, zone: ZoneId) -> Result<Self> {
-        for found in conjuncts(&self.expr).iter().flat_map(|one| Inequality::of(one, left_width)) {
-            let [left, right] = found.operands.map(|operand| Program::new(None, &[operand], zone));
-            self.bounds[usize::from(found.is_left_greater)].get_or_insert([left?, right?]);
-        }
-        Ok(self)
+    pub fn with_bounds(self, left_width: usize, zone: ZoneId) -> Result<Self> {
+        Ok(JoinCondition { bounds: bounds(&self.expr, left_width, zone)?, ..self })
     }
 }
 
@@ -191,11 +186,12 @@ impl Condition for JoinCondition {
         self.read.contains(&column)
     }
 
-    fn operands(&self, side: usize, rows: &ChangeBatch, now_ms: i64) -> [Option<ArrayRef>; 2] {
-        // If an operand fails, the pairs decide whether the query does.
-        self.bounds
-            .each_ref()
-            .map(|both| Some(both.as_ref()?[side].run(rows, now_ms).ok()?.columns()[0].clone()))
+    fn has_operands(&self) -> bool {
+        self.bounds.iter().any(Option::is_some)
+    }
+
+    fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
+        self.bounds.each_ref().map(|bound| bound.as_ref()?.operand(side, rows))
     }
 
     fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer> {

@@ -3,7 +3,7 @@
 mod filter;
 mod index;
 mod operator;
-mod ordered;
+pub(crate) mod ordered;
 mod output;
 mod pass;
 mod probe;

@@ -20,12 +20,14 @@ const NEVER: i128 = i128::MIN;
 /// The columns `low` and `high` of a table, or `x` and `y` of a batch.
 pub type Operands = [Option<ArrayRef>; 2];
 
+/// The greatest `low` and the least `high` of a row's partners; nothing if it can have none.
+pub type Limits = Option<[i128; 2]>;
+
 pub struct Ordered {
     /// For each position in the rows of the groups.
     low: Vec<i128>,
     /// The same for `high`, and then the maxima of each level.
     high: Vec<Vec<i128>>,
-    has: [bool; 2],
 }
 
 fn numbers(column: &ArrayRef) -> impl Fn(usize) -> Option<i128> + use<> {
@@ -46,6 +48,24 @@ fn numbers(column: &ArrayRef) -> impl Fn(usize) -> Option<i128> + use<> {
     }
 }
 
+/// Both operands of a row, unless one is NULL. `open` stands for those that are missing.
+fn both(operands: &Operands, open: [i128; 2]) -> impl Fn(usize) -> Option<[i128; 2]> + use<> {
+    let operands = operands.each_ref().map(|column| column.as_ref().map(numbers));
+    move |row| {
+        let value = |at: usize| operands[at].as_ref().map_or(Some(open[at]), |of| of(row));
+        Some([value(0)?, value(1)?])
+    }
+}
+
+/// The `low` and `high` of each row that can have a partner.
+pub fn bounds_of(operands: &Operands) -> impl Fn(usize) -> Option<[i128; 2]> + use<> {
+    both(operands, [NEVER, i128::MAX])
+}
+
+pub fn limits_of(operands: &Operands, rows: usize) -> Vec<Limits> {
+    (0..rows).map(both(operands, [i128::MAX, NEVER + 1])).collect()
+}
+
 fn largest(values: &[i128]) -> i128 {
     values.iter().copied().max().unwrap_or(NEVER)
 }
@@ -54,42 +74,44 @@ impl Ordered {
     /// Sorts the rows of each key, if that helps.
     pub fn new(ranges: &[[u32; 2]], rows: &mut [u32], operands: impl FnOnce() -> Operands) -> Option<Self> {
         ranges.iter().find(|[start, end]| end - start >= GROUP_ROWS_MIN)?;
-        let operands = operands().map(|column| column.as_ref().map(numbers));
-        let has = operands.each_ref().map(Option::is_some);
-        let value = |at: usize, row: u32| operands[at].as_ref().map_or(Some(0), |of| of(row as usize));
-        let first = has.iter().position(|has| *has)?;
+        let operands = operands();
+        operands.iter().flatten().next()?;
+        let bounds = bounds_of(&operands);
+        let bounds = |row: &u32| bounds(*row as usize).unwrap_or([NEVER; 2]);
+        let first = usize::from(operands[0].is_none());
         for [start, end] in ranges {
-            rows[*start as usize..*end as usize].sort_by_cached_key(|row| value(first, *row));
+            rows[*start as usize..*end as usize].sort_by_cached_key(|row| bounds(row)[first]);
         }
-        let low = rows.iter().map(|row| value(0, *row).unwrap_or(NEVER)).collect();
-        let mut high =
-            vec![Vec::from_iter(rows.iter().map(|row| value(0, *row).and(value(1, *row)).unwrap_or(NEVER)))];
+        Some(Ordered::of_sorted(rows.iter().map(bounds)))
+    }
+
+    /// Each range that will be searched is sorted by `low`.
+    pub fn of_sorted(bounds: impl Iterator<Item = [i128; 2]>) -> Self {
+        let (low, high): (Vec<_>, Vec<_>) = bounds.map(|[low, high]| (low, high)).unzip();
+        let mut high = vec![high];
         while let Some(level) = high.last().filter(|level| level.len() > 1) {
             high.push(level.chunks(1 << FANOUT_BITS).map(largest).collect());
         }
-        Some(Ordered { low, high, has })
+        Ordered { low, high }
+    }
+
+    pub fn bounds(&self) -> impl Iterator<Item = [i128; 2]> {
+        self.low.iter().zip(&self.high[0]).map(|(low, high)| [*low, *high])
     }
 
     pub fn bytes(&self) -> usize {
         self.high.iter().chain([&self.low]).map(|values| size_of_val(&values[..])).sum()
     }
 
-    /// For each row of a batch, the greatest `low` and the least `high` of a partner; nothing if it can have none.
-    pub fn limits(&self, operands: &Operands, rows: usize) -> Vec<Option<[i128; 2]>> {
-        let operands = [0, 1].map(|at| operands[at].as_ref().filter(|_| self.has[at]).map(numbers));
-        let limit = |at: usize, row, open| operands[at].as_ref().map_or(Some(open), |of| of(row));
-        (0..rows).map(|row| Some([limit(0, row, i128::MAX)?, limit(1, row, NEVER + 1)?])).collect()
-    }
-
     /// The positions of a key's rows whose `low` fits.
-    pub fn narrowed(&self, [start, end]: [u32; 2], limits: Option<[i128; 2]>) -> Range<u32> {
+    pub fn narrowed(&self, [start, end]: [u32; 2], limits: Limits) -> Range<u32> {
         let fitting =
             |[most, _]: [i128; 2]| self.low[start as usize..end as usize].partition_point(|low| *low <= most);
         start..start + limits.map_or(0, fitting) as u32
     }
 
     /// Takes the next position of `rest` whose `high` fits.
-    pub fn next(&self, rest: &mut Range<u32>, limits: Option<[i128; 2]>) -> Option<u32> {
+    pub fn next(&self, rest: &mut Range<u32>, limits: Limits) -> Option<u32> {
         let (least, mut level, mut at) = (limits?[1], 0, rest.start as usize);
         while at << (FANOUT_BITS * level) < rest.end as usize {
             if self.high[level][at] < least {

@@ -90,11 +90,7 @@ impl Output {
     /// What rows of a side have in the inequalities with the rows of a table of the side `build`.
     pub fn operands(&self, side: usize, (columns, count): (&[ArrayRef], usize), build: usize) -> Operands {
         let both = self.condition.as_ref().zip(ChangeBatch::new(count, columns.to_vec()).ok());
-        let mut operands = both
-            .map(|(condition, rows)| condition.operands(side, &rows, self.ctx.task.now_ms()))
-            .unwrap_or_default();
-        operands.rotate_left(build);
-        operands
+        both.map(|(condition, rows)| condition.operands_for(build, side, &rows)).unwrap_or_default()
     }
 
     /// For which of so many pairs the condition holds, if there is one.

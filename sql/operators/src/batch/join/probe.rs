@@ -11,6 +11,7 @@ use flott_schema::Result;
 
 use super::index::{Found, positions};
 use super::ordered::Ordered;
+use super::ordered::{Limits, limits_of};
 use super::output::{Output, Rows, sides};
 use super::store::ROWS_MAX;
 use super::table::{Groups, Table, pair_bytes};
@@ -28,7 +29,7 @@ pub struct Probe {
     /// For a join that stops at the first partner: the rows without one, and what is left of their groups.
     searching: Vec<(u32, Range<u32>)>,
     /// Those of each row, if the table is ordered.
-    limits: Vec<Option<[i128; 2]>>,
+    limits: Vec<Limits>,
     /// Whether each row has had a partner, if rows of this side are emitted by themselves.
     matched: Vec<bool>,
     /// Whether the batch meets no other table.
@@ -69,8 +70,7 @@ impl Probe {
         let bytes = table.pair_bytes + pair_bytes(batch.columns(), repeats);
         let pairs_max = (PAIRS_BYTES_MAX / bytes.max(1)).clamp(1, ROWS_MAX);
         let operands = || output.operands(1 - table.side, (batch.columns(), count), table.side);
-        let limits =
-            table.ordered.as_ref().map(|ordered| ordered.limits(&operands(), count)).unwrap_or_default();
+        let limits = table.ordered.as_ref().map(|_| limits_of(&operands(), count)).unwrap_or_default();
         Ok(Probe {
             limits,
             batch,
