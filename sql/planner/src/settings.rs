@@ -103,6 +103,12 @@ pub struct PlannerSettings {
     /// Tests all pairs of a join whose equalities are in an `OR`.
     #[serde(default = "in_older_plans")]
     pub has_former_disjunctions: bool,
+    /// Joins each outer row with all rows before it, where a query aggregates those, takes the last, or asks for none.
+    #[serde(default = "in_older_plans")]
+    pub has_former_prefixes: bool,
+    /// Evaluates and stores all rows of a `RANK` that has a limit.
+    #[serde(default = "in_older_plans")]
+    pub has_former_ranks: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -147,6 +153,15 @@ impl PlannerSettings {
         !(is_former || self.requires_on_conflict || self.is_batch && self.dead_letter_table.is_some())
     }
 
+    /// A window function gives no unique key.
+    pub(crate) fn accumulates_subqueries(&self) -> bool {
+        !self.has_former_prefixes && !self.requires_on_conflict && self.orders_inequalities()
+    }
+
+    pub(crate) fn limits_ranks(&self) -> bool {
+        !self.has_former_ranks && self.has(Feature::Optimizer)
+    }
+
     pub(crate) fn slices_all_windows(&self) -> bool {
         !self.has_former_windows && self.has(Feature::Optimizer)
     }
@@ -178,6 +193,7 @@ impl PlannerSettings {
             has_former_windows,
             has_former_changes,
             has_former_inequalities,
+            has_former_ranks,
             ..
         } = other;
         PlannerSettings {
@@ -188,7 +204,9 @@ impl PlannerSettings {
             has_former_windows,
             has_former_changes,
             has_former_inequalities,
+            has_former_ranks,
             has_former_disjunctions: !other.expands_disjunctions(),
+            has_former_prefixes: !other.accumulates_subqueries(),
             ..self.clone()
         }
     }

@@ -8,6 +8,7 @@ const TABLES: &str = "
       'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '399');
     CREATE VIEW t AS SELECT id, MOD(id, 3) AS k, x, x + MOD(id * id, 17) AS y, CAST(x AS DECIMAL(30, 3)) AS m,
       CASE x WHEN 7 THEN CAST('NaN' AS DOUBLE) WHEN 8 THEN -0E0 ELSE CAST(x AS DOUBLE) END AS d,
+      TIMESTAMP '2024-01-01 00:00:00.123' + x * INTERVAL '0.7' SECOND AS ts,
       REPEAT('long prefix ', CAST(MOD(id, 3) AS INT)) || CAST(x AS STRING) AS s
     FROM (SELECT id, NULLIF(MOD(id * 37, 101) - 50, 3) AS x FROM numbers);
     CREATE VIEW v AS SELECT DISTINCT * FROM t;
@@ -34,6 +35,8 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
         "SELECT id FROM t a WHERE NOT EXISTS (SELECT * FROM v WHERE x IS NOT DISTINCT FROM a.x AND id < a.id)",
         "SELECT g FROM u a WHERE EXISTS (SELECT * FROM u WHERE c = a.c AND total < a.total)",
         "SELECT g, EXISTS (SELECT * FROM u WHERE total > a.total) FROM u a",
+        "SELECT a.id, b.s FROM t a LEFT JOIN v b ON a.k = b.k AND b.x > a.y WHERE b.k IS NULL AND a.id > 9",
+        "SELECT b.g FROM u a RIGHT JOIN u b ON a.c = b.c AND b.total > a.total WHERE a.total IS NULL",
     ];
     let tiny = Way { batch_rows: 7, ..TINY_BUDGET };
     check_all("dynamic filters", &queries, |query| {
@@ -46,30 +49,131 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
     });
 }
 
+const CONDITIONS: [&str; 16] = [
+    "a.x BETWEEN b.x AND b.y",
+    "b.x > a.x AND b.x < a.y",
+    "a.k = b.k AND b.x > a.x + 80",
+    "a.d <= b.d AND a.id + b.id < 60",
+    "a.m >= b.m AND a.x <= b.y AND a.k <> b.k",
+    "a.s > b.s AND a.y < b.x - 70",
+    "b.x <> 0 AND a.x > 100 / b.x + 70",
+    "a.k = b.k AND a.id < b.id AND a.x + 1 = b.x",
+    "ABS(a.x - b.m) <= 2",
+    "a.x - b.y BETWEEN -3 AND -2.5",
+    "ABS(a.d / 10 - b.d / 10) <= 0.1",
+    "2 = b.x - a.x",
+    "ABS(TIMESTAMPDIFF(SECOND, a.ts, b.ts)) < 2",
+    "TIMESTAMPDIFF(SECOND, CAST(a.ts AS TIMESTAMP(9)), CAST(b.ts AS TIMESTAMP(6))) BETWEEN -3 AND -2",
+    "TIMESTAMPDIFF(MINUTE, b.ts, a.ts) >= 1",
+    "TIMESTAMPDIFF(DAY, CAST(b.ts AS DATE), a.ts) = 1 AND a.id + b.id < 99",
+];
+
+/// The same condition, in which no inequality can be found.
+fn hidden(condition: &str) -> String {
+    format!("CASE WHEN {condition} THEN a.id + b.id >= 0 ELSE FALSE END")
+}
+
+#[test]
+fn a_streaming_join_finds_the_pairs_of_its_inequalities() {
+    let changing = "(SELECT g AS id, c AS k, total AS x, total + c AS y FROM u)";
+    let mut queries = Vec::from_iter(CONDITIONS.map(|on| (["t", "t"], on)));
+    queries.extend([0, 1, 7, 11].map(|at| ([changing, "t"], CONDITIONS[at])));
+    let tiny = Way { batch_rows: 7, ..TINY_BUDGET };
+    for (([left, right], condition), kind) in queries.into_iter().zip(["", "FULL", "LEFT"].iter().cycle()) {
+        let query = |on| {
+            format!(
+                "SELECT COUNT(*), COUNT(a.id), SUM(a.id * b.id) FROM {left} a {kind} JOIN {right} b ON {on}"
+            )
+        };
+        let wanted = BATCH.table(TABLES, &query(hidden(condition))).unwrap();
+        let query = query(condition.into());
+        in_each_way(&query, &[&STREAMING, &tiny], &|way| same_rows(&wanted, &way.table(TABLES, &query)?))
+            .unwrap();
+    }
+}
+
+#[test]
+fn a_window_join_finds_the_pairs_of_its_inequalities() {
+    let tables = format!(
+        "{TABLES} CREATE TABLE timed (id BIGINT, at_time AS TO_TIMESTAMP_LTZ(id * 1000, 3),
+           WATERMARK FOR at_time AS at_time - INTERVAL '1' DAY) WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
+           'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '399');
+         CREATE VIEW w AS SELECT id, MOD(id, 3) AS k, NULLIF(MOD(id * 37, 101), 3) AS x, MOD(id * 41, 120) AS y, window_start, window_end
+           FROM TUMBLE(TABLE timed, DESCRIPTOR(at_time), INTERVAL '3' MINUTE);"
+    );
+    for (at, kind) in [(0, "FULL"), (1, "LEFT"), (2, "RIGHT"), (7, ""), (11, "FULL")] {
+        let query = |on| {
+            format!(
+                "SELECT COUNT(*), COUNT(a.id), SUM(a.id * b.id) FROM w a {kind} JOIN w b
+                 ON a.window_start = b.window_start AND a.window_end = b.window_end AND {on}"
+            )
+        };
+        let [wanted, query] = [hidden(CONDITIONS[at]), CONDITIONS[at].into()].map(query);
+        assert!(
+            STREAMING.table(&tables, &format!("EXPLAIN {query}")).unwrap().concat().contains("WindowJoin")
+        );
+        same_rows(&STREAMING.table(&tables, &wanted).unwrap(), &STREAMING.table(&tables, &query).unwrap())
+            .unwrap();
+    }
+}
+
+#[test]
+fn a_subquery_over_the_rows_up_to_a_value_is_one_pass() {
+    let queries = [
+        "SELECT id, (SELECT MAX(ts) FROM v WHERE k = a.k AND ts < a.ts) FROM t a",
+        "SELECT id, (SELECT SUM(x) + COUNT(*) FROM v WHERE a.x >= x AND k = a.k) FROM t a",
+        "SELECT id, (SELECT COUNT(*) FROM v WHERE x > a.y + 1) FROM t a",
+        "SELECT id, (SELECT AVG(m) FILTER (WHERE id > 50) FROM v WHERE x = a.x AND s >= a.s) FROM t a",
+        "SELECT id FROM t a WHERE 2 > (SELECT COUNT(y) FROM v WHERE x IS NOT DISTINCT FROM a.x AND id < a.id)",
+        "SELECT g, (SELECT COUNT(*) + 1 FROM u WHERE c = a.c AND total > a.total) FROM u a",
+        "SELECT id, (SELECT s FROM v WHERE k = a.k AND ts <= a.ts ORDER BY ts DESC, id LIMIT 1) FROM t a",
+        "SELECT a.id, b.* FROM t a, LATERAL (SELECT id, d FROM v WHERE k = a.k AND x > a.y ORDER BY x, id DESC LIMIT 1) b",
+        "SELECT a.g, b.g FROM u a LEFT JOIN LATERAL (SELECT g FROM u WHERE total < a.total ORDER BY total DESC, g LIMIT 1) b ON TRUE",
+        "SELECT id FROM t a WHERE EXISTS (SELECT * FROM u b WHERE g = a.id AND 9 < (SELECT COUNT(*) FROM v WHERE k = a.k AND x < b.c))",
+    ];
+    same_as_without_rules(&queries, "Over(");
+}
+
+#[test]
+fn a_rank_with_a_limit_keeps_its_ties() {
+    let ranks = [
+        ("t", "RANK() OVER (PARTITION BY k ORDER BY x DESC)", "r <= 3"),
+        ("t", "DENSE_RANK() OVER (ORDER BY x, k)", "r < 6 AND r > 1"),
+        ("u", "RANK() OVER (ORDER BY c, total DESC)", "r = 1"),
+        ("u", "DENSE_RANK() OVER (PARTITION BY c ORDER BY total)", "4 >= r"),
+    ];
+    let queries = ranks
+        .map(|(from, rank, top)| format!("SELECT * FROM (SELECT *, {rank} AS r FROM {from}) WHERE {top}"));
+    same_as_without_rules(&queries.each_ref().map(String::as_str), "limit=[");
+}
+
+fn same_as_without_rules(queries: &[&str], step: &str) {
+    let plainly = format!("SET 'table.optimizer.rules-enabled' = 'false'; {TABLES}");
+    let tiny = Way { batch_rows: 50, ..TINY_BUDGET };
+    check_all(step, queries, |query| {
+        let plan = STREAMING.table(TABLES, &format!("EXPLAIN {query}"))?.concat();
+        assert!(plan.contains(step), "{plan}");
+        let wanted = BATCH.table(&plainly, query)?;
+        in_each_way(query, &[&BATCH, &FOUR_TASKS, &tiny], &|way| {
+            same_rows(&wanted, &way.table(TABLES, query)?)
+        })
+    });
+}
+
 #[test]
 fn a_batch_join_finds_the_pairs_of_its_inequalities() {
-    let conditions = [
-        "a.x BETWEEN b.x AND b.y",
-        "b.x > a.x AND b.x < a.y",
-        "a.k = b.k AND b.x > a.x + 80",
-        "a.d <= b.d AND a.id + b.id < 60",
-        "a.m >= b.m AND a.x <= b.y AND a.k <> b.k",
-        "a.s > b.s AND a.y < b.x - 70",
-        "b.x <> 0 AND a.x > 100 / b.x + 70",
-    ];
     let forms = [
         "SELECT COUNT(*), COUNT(a.id), SUM(a.id * b.id) FROM A a FULL JOIN B b ON (?)",
         "SELECT id FROM A a WHERE EXISTS (SELECT * FROM B b WHERE (?))",
         "SELECT id FROM A a WHERE NOT EXISTS (SELECT * FROM B b WHERE (?))",
     ];
-    check_all("range joins", &conditions, |condition| {
+    check_all("range joins", &CONDITIONS, |condition| {
         for (form, sides) in forms.iter().flat_map(|form| [(form, ["t", "SMALL"]), (form, ["SMALL", "t"])]) {
             let form = form
                 .replace(" A a", &format!(" {} a", sides[0]))
                 .replace(" B b", &format!(" {} b", sides[1]));
             let form = form.replace("SMALL", "(SELECT * FROM t WHERE MOD(id, 10) < 4)");
-            let hidden =
-                form.replace('?', &format!("CASE WHEN {condition} THEN a.id + b.id >= 0 ELSE FALSE END"));
+            let hidden = form.replace('?', &hidden(condition));
             same_rows(&BATCH.table(TABLES, &hidden)?, &BATCH.table(TABLES, &form.replace('?', condition))?)?;
         }
         Ok(())

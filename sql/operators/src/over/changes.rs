@@ -2,6 +2,8 @@
 //!
 //! A key's rows are sorted into pages. A page holds the evaluator's state at its start, its rows, and what was emitted for
 //! them. A change is evaluated from the start of its page, until a later page starts with the state that it already has.
+//!
+//! Rows beyond the limit of a rank are not evaluated, and have no results. Without retractions they are dropped.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -29,6 +31,9 @@ const PAGE_BYTES: usize = if cfg!(test) { 48 } else { 1024 };
 
 /// The share of the operator's budget that input may take while it waits for its round.
 const HELD_SHARE: usize = 4;
+
+/// The state of a page that starts beyond the limit. That of an evaluator is longer.
+const BEYOND: &[u8] = &[0];
 
 /// What a round does to a row.
 #[derive(Clone, Copy)]
@@ -110,6 +115,8 @@ pub struct Revising {
     spec: Over,
     keyed: Keyed,
     partition: Partition,
+    /// Whether a row's rank has passed the limit, so that `partition` is not in use.
+    is_beyond: bool,
     output: Output,
     rounds: Rounds,
     /// The entries of the round. The time of each is 1 or -1.
@@ -138,6 +145,7 @@ impl Revising {
             spec: spec.clone(),
             keyed: Keyed::open(ctx, spec, ttl, &budget)?,
             partition: Partition::new(spec, Store::open(ctx, &budget, UNPAGED)?)?,
+            is_beyond: false,
             output: Output::new(&spec.output),
             rounds: Rounds::default(),
             batch: Rows::default(),
@@ -201,13 +209,14 @@ impl Revising {
 
     fn save_state(&mut self) {
         self.new[0].clear();
-        self.partition.save(&mut self.new[0]);
+        if self.is_beyond { self.new[0].extend(BEYOND) } else { self.partition.save(&mut self.new[0]) }
     }
 
     /// Evaluates a row. If the page is full, the row starts another.
     fn add(&mut self, entry: &[u8], may_cut: bool, at: &mut usize) -> Result<()> {
         let full = PAGE_BYTES.max(self.new[0].len()).max(self.directory.firsts.len());
-        if may_cut && self.new[1].len() >= full {
+        let is_dropped = |this: &Self| this.is_beyond && !this.spec.retracts;
+        if may_cut && self.new[1].len() >= full && !is_dropped(self) {
             self.write_page(*at)?;
             self.save_state();
             *at += 1;
@@ -218,8 +227,16 @@ impl Revising {
             put_part(&entry[..len], &mut self.directory.firsts);
         }
         self.rounds.evaluated += 1;
-        put_part(entry, &mut self.new[1]);
-        self.partition.push(entry, false)
+        if !self.is_beyond {
+            self.partition.push(entry, false)?;
+            self.is_beyond = self.spec.limit.is_some_and(|limit| self.partition.withdraw_above(limit, entry));
+        }
+        if is_dropped(self) {
+            self.directory.rows -= 1
+        } else {
+            put_part(entry, &mut self.new[1])
+        }
+        Ok(())
     }
 
     /// Merges the rows of a page with their changes. Returns the last of the pages that it has become.
@@ -300,7 +317,8 @@ impl Revising {
         let mut all = parts(&old);
         let [state, rows, results] = [(); 3].map(|()| all.next().unwrap_or_default());
         if self.next.is_none() {
-            self.partition.load(state);
+            self.is_beyond = state == BEYOND;
+            self.partition.load(if self.is_beyond { &[] } else { state });
             state.clone_into(&mut self.new[0]);
             self.row_changes.extend(std::iter::repeat_n(RowChange::Kept, self.partition.waiting()));
         }

@@ -7,6 +7,7 @@ use super::frame::{Current, Sliding};
 use super::queue::Queue;
 use super::spec::Over;
 use super::store::Store;
+use crate::row::token::take_int;
 
 pub struct Partition {
     /// The order and the passed columns of each row that waits.
@@ -90,6 +91,17 @@ impl Partition {
             self.waiting.pop_front(&mut self.store)?;
         }
         Ok(())
+    }
+
+    /// Takes back the row that `entry` has just emitted, if its only result is a rank above the limit.
+    pub fn withdraw_above(&mut self, limit: usize, mut entry: &[u8]) -> bool {
+        let ((_, passed), last) = ((take_part(&mut entry), take_part(&mut entry)), self.ends.len() - 1);
+        let is_above = take_int(&mut &self.row(last)[passed.len()..]) as usize > limit;
+        if is_above {
+            self.ends.pop();
+            self.emitted.truncate(self.ends.last().map_or(0, |end| *end));
+        }
+        is_above
     }
 
     /// An emitted row.

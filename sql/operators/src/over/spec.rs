@@ -17,6 +17,9 @@ pub struct Over {
     pub frames: Vec<Frame>,
     pub pace: Pace,
     pub retracts: bool,
+    /// With [`Pace::Changes`] and a rank as the only function: rows with a higher one are not emitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<usize>,
     pub input: Vec<Type>,
     pub output: Vec<Type>,
 }

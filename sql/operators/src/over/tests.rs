@@ -37,6 +37,7 @@ fn spec_of(pace: Pace, descending: bool, frames: Vec<Frame>) -> Over {
         frames,
         pace,
         retracts: false,
+        limit: None,
         input: vec![Type::BigInt; 4],
         output: vec![Type::BigInt; 3 + results],
     }
@@ -45,6 +46,11 @@ fn spec_of(pace: Pace, descending: bool, frames: Vec<Frame>) -> Over {
 fn one_frame(pace: Pace, unit: Unit, start: Option<i128>, functions: Vec<Analytic>) -> Over {
     let extent = Extent { unit, start: start.map(Offset), end: Offset::CURRENT };
     spec_of(pace, false, vec![Frame { extent, functions }])
+}
+
+fn top(is_dense: bool, descending: bool, limit: usize) -> Over {
+    let frame = Frame { extent: Extent::RUNNING, functions: vec![Analytic::Rank { is_dense }] };
+    Over { limit: Some(limit), ..spec_of(Pace::Changes, descending, vec![frame]) }
 }
 
 fn random_spec(pace: Pace, random: &mut Random) -> Over {
@@ -136,7 +142,9 @@ fn expected(spec: &Over, rows: &[Row]) -> Table {
                 let frame: Vec<&Row> = (0..sorted.len()).filter(is_inside).map(|at| sorted[at]).collect();
                 values.extend(functions.iter().map(|function| result(function, &frame)));
             }
-            table.add(text(&values));
+            if spec.limit.is_none_or(|limit| values[3] <= Some(limit as i64)) {
+                table.add(text(&values));
+            }
         }
     }
     table
@@ -210,9 +218,13 @@ fn a_snapshot_may_interrupt_a_firing() {
 
 #[test]
 fn results_follow_changes_anywhere() {
-    for seed in 0..70 {
+    for seed in 0..150 {
         let random = &mut Random(seed);
-        let spec = Over { retracts: seed % 2 == 0, ..random_spec(Pace::Changes, random) };
+        let spec = match seed {
+            ..70 => random_spec(Pace::Changes, random),
+            _ => top(random.below(2) == 0, random.below(2) == 0, [0, 1, 3, 20][random.below(4)]),
+        };
+        let spec = Over { retracts: seed % 2 == 0, ..spec };
         let slack = [1, 8, 200][random.below(3)];
         let all = random_rows(random, slack, true);
         let mut driven = Driven::new(spec.clone(), BACKENDS[seed as usize % 3], Ttl::default());
@@ -239,6 +251,19 @@ fn results_follow_changes_anywhere() {
             table.apply(&driven.push(0, &Vec::from_iter(rows.iter().map(|row| format!("-D {}", text(row))))));
         }
         assert!(!spec.retracts || table.0.is_empty() && driven.stored_bytes() == 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_rank_with_a_limit_emits_only_the_top_and_stores_no_other_inserts() {
+    for retracts in [false, true] {
+        let mut driven = Driven::new(Over { retracts, ..top(false, true, 3) }, BACKENDS[0], Ttl::default());
+        for first in (0..2000).step_by(100) {
+            let rows = Vec::from_iter((first..first + 100).map(|at| format!("+I 1 {at} {at} 0")));
+            assert_eq!(driven.push(0, &rows).len(), if first == 0 { 3 } else { 6 });
+        }
+        assert_eq!(driven.push(0, &["+I 1 1997 7 0", "+I 1 1996 8 0"]), ["+I 1 1997 7 3"]);
+        assert!(retracts || driven.stored_bytes() < 300, "{}", driven.stored_bytes());
     }
 }
 

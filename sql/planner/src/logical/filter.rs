@@ -15,7 +15,7 @@ use crate::settings::PlannerSettings;
 use crate::table::Source;
 
 /// The limit that a condition puts on a column of row numbers.
-fn limit_in(condition: &Expr, column: usize) -> Option<usize> {
+pub fn limit_in(condition: &Expr, column: usize) -> Option<usize> {
     let upper = inequalities(condition).into_iter().find(|(small, ..)| small.as_column() == Some(column));
     let (_, large, is_strict) = upper?;
     Some((large.as_i64()?.max(0) as usize).saturating_sub(is_strict.into()))

@@ -16,6 +16,7 @@ mod unnest;
 
 pub use apply::{as_parameter, has_parameter, parameter};
 pub use chain::{Chain, Member};
+pub use filter::limit_in;
 pub use join::{JoinKey, Joining, Method, of_one_side, shifted_column};
 pub use op::{
     Aggregate, Analytic, Apply, Dependent, Match, Op, Order, Origin, Over, Read, Semi, Sequence, StreamStep,

@@ -64,7 +64,7 @@ impl Lowering<'_> {
         // The row before one that is set aside must go too.
         let may_fail = may_fail
             || self.settings.dead_letter_table.is_some() && filter.iter().chain(project).any(Expr::can_fail);
-        let input = self.lower(rel, &needed, with_before || may_fail && !self.settings.is_batch)?;
+        let input = self.lower(rel, &needed, filter, with_before || may_fail && !self.settings.is_batch)?;
         let rows = input.rows;
         Ok(Node { rows, ..input.calc(remap(filter), remap(project)) })
     }
@@ -76,9 +76,9 @@ impl Lowering<'_> {
         Ok(node)
     }
 
-    /// A node with exactly the needed columns.
-    fn lower(&self, rel: &Rel, needed: &[usize], with_before: bool) -> Result<Node> {
-        let mut node = self.operator(rel, needed, with_before)?;
+    /// A node with exactly the needed columns. It may lack rows that do not pass the reader's `filter`.
+    fn lower(&self, rel: &Rel, needed: &[usize], filter: &[Expr], with_before: bool) -> Result<Node> {
+        let mut node = self.operator(rel, needed, filter, with_before)?;
         node.place = node.place.or(Some(rel.span).filter(|span| span.start.line > 0));
         if self.settings.is_batch && self.settings.has(Feature::RowEstimates) {
             node.estimate(rel.rows());
@@ -86,7 +86,7 @@ impl Lowering<'_> {
         Ok(node)
     }
 
-    fn operator(&self, rel: &Rel, needed: &[usize], with_before: bool) -> Result<Node> {
+    fn operator(&self, rel: &Rel, needed: &[usize], filter: &[Expr], with_before: bool) -> Result<Node> {
         let pick = |exprs: &[Expr]| -> Vec<Expr> { needed.iter().map(|at| exprs[*at].clone()).collect() };
         let leaf = |kind, detail, step| leaf(rel, kind, detail, step);
         match &rel.op {
@@ -102,8 +102,11 @@ impl Lowering<'_> {
             }
             Op::Calc { filter, project } => self.compute(&rel.inputs[0], filter, &pick(project), with_before),
             Op::Union => {
-                let inputs: Vec<Node> =
-                    rel.inputs.iter().map(|input| self.lower(input, needed, true)).collect::<Result<_>>()?;
+                let inputs: Vec<Node> = rel
+                    .inputs
+                    .iter()
+                    .map(|input| self.lower(input, needed, &[], true))
+                    .collect::<Result<_>>()?;
                 Ok(Node {
                     names: inputs[0].names.clone(),
                     types: inputs[0].types.clone(),
@@ -128,7 +131,7 @@ impl Lowering<'_> {
             }
             Op::First { partition, time } => self.first(&rel.inputs[0], partition, *time, needed),
             Op::Sort(order) => self.sort(&rel.inputs[0], order, pick(&rel.columns())),
-            Op::Over(over) => self.over(rel, over, needed, with_before),
+            Op::Over(over) => self.over(rel, over, needed, filter),
             Op::Recode(recode) => self.recode(rel, recode, needed),
             Op::Stream(step) => self.stream(rel, step, needed),
             Op::Match(pattern) => self.pattern(rel, pattern, needed, with_before),

@@ -14,7 +14,7 @@ use super::node::{Node, State, Step, shorten};
 use super::operator::{Operator, OverPlan};
 use super::rank::{describe_order, kept_keys, sort_keys};
 use crate::exprs::{intern, is_exact};
-use crate::logical::{Analytic, Over, Rel, Role};
+use crate::logical::{Analytic, Over, Rel, Role, limit_in};
 use crate::settings::PlannerSettings;
 
 const NAME_BYTES_MAX: usize = 120;
@@ -117,6 +117,7 @@ fn state_of(spec: &spec::Over) -> State {
         frame.extent.start.is_none() && frame.functions.iter().any(grows)
     };
     match spec.pace {
+        _ if spec.limit.is_some() && !spec.retracts => State::new("the top rows of each key", false),
         Pace::AtEnd | Pace::Changes => State::new("all rows", false),
         _ if spec.span_ms().is_some() => State::new("the rows within the range", true),
         _ if spec.frames.iter().any(grows) => State::new("the values of each key", false),
@@ -126,8 +127,13 @@ fn state_of(spec: &spec::Over) -> State {
 }
 
 impl Lowering<'_> {
-    pub(super) fn over(&self, rel: &Rel, over: &Over, needed: &[usize], _with_before: bool) -> Result<Node> {
+    /// The reader's `filter` may give a rank its limit.
+    pub(super) fn over(&self, rel: &Rel, over: &Over, needed: &[usize], filter: &[Expr]) -> Result<Node> {
         let (from, pace) = (&rel.inputs[0], over.pace(&rel.inputs[0]));
+        let is_limited = matches!(over.calls[..], [(Extent::RUNNING, Analytic::Rank { .. })])
+            && pace == Pace::Changes
+            && self.settings.limits_ranks();
+        let limit = filter.iter().filter_map(|one| limit_in(one, from.width())).min().filter(|_| is_limited);
         let (passed, wanted) = needed.split_at(needed.partition_point(|at| *at < from.width()));
         let input = |layout: &[Expr]| {
             self.input(from, layout).map(|node| if pace == Pace::AtEnd { materialize(node) } else { node })
@@ -171,7 +177,8 @@ impl Lowering<'_> {
             Pace::AtEnd => "end of input",
         };
         let window = format!("key=[{}], {}", names[..keys].join(", "), describe_order(&order, &input.names));
-        let detail = format!("{window}, select=[{}], emit=[{timing}]", calls.join(", "));
+        let most = limit.map_or_else(String::new, |limit| format!(", limit=[{limit}]"));
+        let detail = format!("{window}, select=[{}]{most}, emit=[{timing}]", calls.join(", "));
         for mut name in calls.into_iter().map(|call| shorten(call, NAME_BYTES_MAX)) {
             // The same call may be over another window below.
             while names.contains(&name) {
@@ -193,6 +200,7 @@ impl Lowering<'_> {
             frames,
             pace,
             retracts: input.retracts(),
+            limit,
             input: input.types.clone(),
             output: types.clone(),
         };

@@ -1,14 +1,53 @@
 //! Turns `a LEFT JOIN b ON a.k = b.k WHERE b.k IS NULL` into an anti join, which makes no pairs.
+//!
+//! On streams that pays only with an inequality, as in `AND b.ts > a.ts`. The join then becomes a `NOT EXISTS`, which
+//! compares each row with one extreme of its key.
 
 use flott_expr::Expr;
 
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, rejects_nulls};
-use crate::logical::{Op, Rel, Semi};
+use crate::exprs::{ExprExt, inequalities, is_exact, only_overflows, rejects_nulls};
+use crate::logical::{Apply, Dependent, Joining, Op, Rel, Semi, Test, has_parameter, of_one_side, parameter};
 
-pub const RULE: Rewrite = Rewrite::Nodes(|rel| _ = rewrite(rel));
+pub const RULE: Rewrite = Rewrite::Nodes(|rel| {
+    rewrite(rel, |_, _| true, |inputs, on| Rel::semi_join(inputs, Semi::Unmatched, on));
+});
+/// It must run before subqueries are removed.
+pub const ON_STREAMS: Rewrite = Rewrite::Nodes(|rel| _ = rewrite(rel, has_one_inequality, not_exists));
 
-fn rewrite(rel: &mut Rel) -> Option<()> {
+/// The binder counts scopes from 1. Subqueries are removed from the inside, so all of these can have the same.
+const SCOPE: usize = 0;
+
+fn has_one_inequality(join: &Rel, on: &[Expr]) -> bool {
+    let Joining { keys, rest, .. } = Joining::of(&join.inputs, on);
+    let side = |operand| of_one_side(operand, join.inputs[0].width()).map(|(side, _)| side);
+    let is_plain =
+        |operand: &Expr| only_overflows(operand) && is_exact(&operand.ty) && !has_parameter(operand);
+    let [condition] = &rest[..] else { return false };
+    let [(small, large, _)] = inequalities(condition)[..] else { return false };
+    let are_opposed = matches!([small, large].map(side), [Some(one), Some(other)] if one != other);
+    let are_keys_plain =
+        keys.iter().all(|key| key.sides[0].ty == key.sides[1].ty && key.sides.iter().all(is_plain));
+    are_opposed
+        && is_plain(small)
+        && is_plain(large)
+        && are_keys_plain
+        && !keys.is_empty()
+        && join.ttl_ms == [None; 2]
+}
+
+fn not_exists([left, right]: [Rel; 2], on: Vec<Expr>) -> Rel {
+    let outer = left.columns().into_iter().enumerate().map(|(at, column)| parameter(SCOPE, at, column.ty));
+    let columns = Vec::from_iter(outer.chain(right.columns()));
+    let apply = Apply { scope: SCOPE, values: left.columns(), kind: Dependent::Filter(Test::Exists, false) };
+    left.apply(right.filter_here(on.iter().map(|one| one.inline(&columns)).collect()), apply)
+}
+
+fn rewrite(
+    rel: &mut Rel,
+    pays: fn(&Rel, &[Expr]) -> bool,
+    anti_join: fn([Rel; 2], Vec<Expr>) -> Rel,
+) -> Option<()> {
     let (Op::Calc { filter, .. }, [join]) = (&mut rel.op, &mut rel.inputs[..]) else { return None };
     let Op::Join { outer: outer @ ([true, false] | [false, true]), on } = &join.op else { return None };
     let (kept, width) = (usize::from(outer[1]), join.inputs[0].width());
@@ -19,7 +58,7 @@ fn rewrite(rel: &mut Rel) -> Option<()> {
             is_padding(column) && on.iter().any(|one| rejects_nulls(one, &|at| at == column))
         }))
     };
-    filter.remove(filter.iter().position(picks_padded).filter(|_| join.is_regular_join())?);
+    filter.remove(filter.iter().position(picks_padded).filter(|_| join.is_regular_join() && pays(join, on))?);
     let total = join.width();
     // An anti join keeps rows of its left input, so a right join (`kept` is 1) swaps its inputs. That rotates the
     // columns by the left width: `a1 a2 b1` becomes `b1 a1 a2`. The columns of a left join stay in place.
@@ -30,7 +69,7 @@ fn rewrite(rel: &mut Rel) -> Option<()> {
     };
     let project = join.columns().into_iter().enumerate().map(column).collect();
     let inputs = [join.inputs[kept].take(), join.inputs[1 - kept].take()];
-    join.replace_by(Rel::semi_join(inputs, Semi::Unmatched, on), project);
+    join.replace_by(anti_join(inputs, on), project);
     Some(())
 }
 

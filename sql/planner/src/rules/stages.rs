@@ -39,7 +39,11 @@ const RULES: [(&str, Applies, Rewrite); 10] = [
     ("semi_join_reduction", Applies::WithBatchOperators, semi_join_reduction::RULE),
 ];
 
-pub fn optimize(rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
+pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
+    let keeps_all = !settings.is_batch && settings.state_ttl.is_zero();
+    if keeps_all && settings.accumulates_subqueries() && !settings.without_rewrites {
+        outer_to_anti_join::ON_STREAMS.apply("outer_to_anti_join", &mut rel);
+    }
     let mut rel = decorrelation::remove(rel, settings)?;
     if !settings.has(Feature::Optimizer) || settings.without_rewrites {
         return Ok(rel);

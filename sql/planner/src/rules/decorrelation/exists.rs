@@ -9,9 +9,9 @@ use flott_syntax::Span;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use super::outer::{Lifted, Outer, Parameters, equal, is_outer_only, shifted};
+use super::outer::{Comparison, Lifted, Outer, Parameters, equal, is_outer_only, shifted};
 use super::value::{aggregate, has_one_row};
-use crate::exprs::{ExprExt, intern, only_overflows};
+use crate::exprs::{ExprExt, intern};
 use crate::logical::{Joining, Op, Rel, Semi, Test, has_parameter};
 
 fn is_null(value: &Expr) -> Result<Expr> {
@@ -167,32 +167,22 @@ impl Outer<'_> {
     /// If any row of a key passes one inequality, its smallest or its largest does. Returns those with a column that is TRUE,
     /// and the conditions over them. They are updated, so they serve only a result that is.
     fn extremes(&self, part: &Lifted, updates: bool) -> Result<Option<(Rel, Vec<Expr>)>> {
-        let (keys, others): (Vec<_>, Vec<_>) =
-            part.conditions.iter().partition(|one| self.key(one).is_some());
         // An extreme that has expired would forget the rows that have not.
         let is_allowed = updates && self.settings.orders_inequalities() && self.settings.state_ttl.is_zero();
-        let ([other], true) = (&others[..], is_allowed && !part.rel.is_batch) else { return Ok(None) };
-        let Some((name @ ("<" | "<=" | ">" | ">=" | "<>"), [one, another])) = other.as_call() else {
+        let Some(comparison) =
+            self.only_comparison(&part.conditions).filter(|_| is_allowed && !part.rel.is_batch)
+        else {
             return Ok(None);
         };
-        let (inner, is_first) = if self.is_read_by(one) { (another, false) } else { (one, true) };
-        let outer = if is_first { another } else { one };
-        let is_plain = !has_parameter(inner)
-            && inner.is_deterministic()
-            && only_overflows(inner)
-            && !inner.ty.is_nested();
-        if !is_plain || !is_outer_only(outer) || inner.ty == Type::Null {
-            return Ok(None);
-        }
-        let functions = match name {
+        let Comparison { keys, name, inner, .. } = &comparison;
+        let functions = match *name {
             "<>" => &[Function::Min, Function::Max][..],
-            _ if name.starts_with('<') == is_first => &[Function::Min],
+            "<" | "<=" => &[Function::Min],
             _ => &[Function::Max],
         };
-        let keys = Vec::from_iter(keys.into_iter().filter_map(|one| self.key(one)));
         let calls = functions.iter().map(|function| aggregate(*function, Some(inner.clone()))).collect();
         // `MAX` would choose NaN, which passes only `<>`.
-        let has_nan = name != "<>" && matches!(inner.ty, Type::Float | Type::Double);
+        let has_nan = *name != "<>" && matches!(inner.ty, Type::Float | Type::Double);
         let rows = part
             .rel
             .clone()
@@ -200,16 +190,13 @@ impl Outer<'_> {
         let groups = rows.group(keys.iter().map(|key| key.inner.clone()).collect(), calls);
         // As distinct keys do, they outlast a time to live that is set at a restore.
         let (columns, groups) = (groups.columns(), Rel { ttl_ms: [Some(0), None], ..groups });
-        let passes = |extreme: &Expr| match is_first {
-            true => equal(name, extreme.clone(), outer.clone()),
-            false => equal(name, outer.clone(), extreme.clone()),
-        };
+        let passes = |extreme: &Expr| comparison.of(extreme.clone());
         let passes = match &columns[keys.len()..] {
             [only] => passes(only),
             both => Expr::call("OR", both.iter().map(passes).collect())?,
         };
         let equalities =
-            keys.into_iter().zip(&columns).map(|(key, column)| equal(key.name, key.outer, column.clone()));
+            keys.iter().zip(&columns).map(|(key, column)| equal(key.name, key.outer.clone(), column.clone()));
         let on = equalities.chain([passes]).collect();
         Ok(Some((groups.project([columns, vec![Expr::boolean(true)]].concat()), on)))
     }

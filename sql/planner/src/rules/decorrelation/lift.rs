@@ -174,6 +174,9 @@ impl Outer<'_> {
     /// Without keys, this lacks the row that aggregates no rows.
     pub fn groups(&self, rel: &Rel, own: &[Expr], calls: &[Aggregate]) -> Result<Lifted> {
         let part = self.lift(&rel.inputs[0])?;
+        if let Some(running) = own.is_empty().then(|| self.running(rel, &part, calls)).flatten() {
+            return Ok(running);
+        }
         let arguments = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
         let wanted = self.needs(&part, own.iter().chain(arguments));
         let (part, keys, mut conditions) = self.keyed(part, wanted)?;
@@ -209,6 +212,11 @@ impl Outer<'_> {
         order: &[Order],
         limit: Option<usize>,
     ) -> Result<Lifted> {
+        if let Some(nearest) =
+            (own.is_empty() && limit == Some(1)).then(|| self.nearest(rel, &part, order)).flatten()
+        {
+            return Ok(nearest);
+        }
         let wanted = self.needs(&part, own.iter().chain(order.iter().map(|key| &key.expr)));
         let (mut part, keys, _) = self.keyed(part, wanted)?;
         let order = order.iter().map(|key| Order { expr: self.local(&part, &key.expr), ..*key }).collect();

@@ -8,6 +8,7 @@ mod exists;
 mod lift;
 mod outer;
 mod remove;
+mod running;
 mod value;
 
 pub use remove::remove;

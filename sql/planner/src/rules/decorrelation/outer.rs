@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
+use flott_types::Type;
 
-use crate::exprs::{ExprExt, columns, conjuncts, intern, predicate};
-use crate::logical::{Op, Rel, as_parameter, of_one_side};
+use crate::exprs::{ExprExt, columns, conjuncts, intern, only_overflows, predicate};
+use crate::logical::{Op, Rel, as_parameter, has_parameter, of_one_side};
 use crate::rules::or_factoring::factor;
 use crate::settings::PlannerSettings;
 
@@ -39,6 +40,37 @@ pub struct Key {
     pub name: &'static str,
     pub inner: Expr,
     pub outer: Expr,
+}
+
+/// Conditions that are keys, and one comparison of a value of the row with one of the parameters alone.
+pub struct Comparison {
+    pub keys: Vec<Key>,
+    /// Of `inner` with `outer`.
+    pub name: &'static str,
+    pub inner: Expr,
+    pub outer: Expr,
+    /// Whether the query has `outer` first.
+    is_mirrored: bool,
+}
+
+impl Comparison {
+    /// As it was written, with another value in the place of `inner`.
+    pub fn of(&self, value: Expr) -> Expr {
+        match self.is_mirrored {
+            true => equal(mirrored(self.name), self.outer.clone(), value),
+            false => equal(self.name, value, self.outer.clone()),
+        }
+    }
+}
+
+fn mirrored(name: &'static str) -> &'static str {
+    match name {
+        "<" => ">",
+        "<=" => ">=",
+        ">" => "<",
+        ">=" => "<=",
+        symmetric => symmetric,
+    }
 }
 
 /// By position.
@@ -153,6 +185,21 @@ impl Outer<'_> {
             |(inner, outer): &(_, &Expr)| is_inner(*inner) && is_outer_only(outer) && inner.ty == outer.ty;
         let (inner, outer) = [(one, other), (other, one)].into_iter().find(fits)?;
         Some(Key { name, inner: inner.clone(), outer: outer.clone() })
+    }
+
+    pub fn only_comparison(&self, conditions: &[Expr]) -> Option<Comparison> {
+        let [other] = Vec::from_iter(conditions.iter().filter(|one| self.key(one).is_none()))[..] else {
+            return None;
+        };
+        let (name @ ("<" | "<=" | ">" | ">=" | "<>"), [one, another]) = other.as_call()? else { return None };
+        let is_mirrored = self.is_read_by(one);
+        let (name, inner, outer) =
+            if is_mirrored { (mirrored(name), another, one) } else { (name, one, another) };
+        let is_plain = !has_parameter(inner) && inner.is_deterministic() && only_overflows(inner);
+        (is_plain && is_outer_only(outer) && !inner.ty.is_nested() && inner.ty != Type::Null).then(|| {
+            let keys = conditions.iter().filter_map(|one| self.key(one)).collect();
+            Comparison { keys, name, inner: inner.clone(), outer: outer.clone(), is_mirrored }
+        })
     }
 
     /// Replaces each parameter that the conditions equate with a value of the row.
