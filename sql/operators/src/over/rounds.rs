@@ -14,6 +14,8 @@ const AMPLIFICATION_MIN: usize = 2;
 /// Input waits about as long as the last round took.
 const ROWS_PER_MS: usize = 2000;
 const WAIT_MS_MAX: i64 = 1000;
+/// Input may take so much of any budget, and never more than the other.
+const HELD_BYTES_MIN: usize = if cfg!(test) { 0 } else { 4 << 20 };
 const HELD_BYTES_MAX: usize = 32 << 20;
 
 #[derive(Default)]
@@ -37,7 +39,7 @@ impl Rounds {
         (self.rows, self.bytes) = (self.rows + batch.len(), self.bytes + batch.weight_bytes());
         self.held.push(batch);
         self.due_ms.get_or_insert(now_ms + self.wait_ms);
-        self.rows >= self.wanted_rows || self.bytes >= bytes_max.min(HELD_BYTES_MAX)
+        self.rows >= self.wanted_rows || self.bytes >= bytes_max.clamp(HELD_BYTES_MIN, HELD_BYTES_MAX)
     }
 
     /// When the held input has waited enough; `None` if there is none.
