@@ -10,6 +10,11 @@ def windows(function: str, *intervals: str, table: str = "t0") -> str:
 SHORT = "'3' SECOND"
 DAY_BY_MINUTE = windows("HOP", "'1' MINUTE", "'1' DAY")
 SHORT_HOPS = windows("HOP", "'2' SECOND", "'6' SECOND")
+EARLIER = "FROM t1 b WHERE b.k = a.k AND b.ts <= a.ts"
+LAST = f"SELECT n {EARLIER} ORDER BY ts DESC LIMIT 1"
+RECENT = "b.ts >= a.ts - INTERVAL '5' SECOND"
+DAY_JOIN = f"""SELECT a.k, b.n FROM {windows("TUMBLE", "'1' DAY")} a JOIN {windows("TUMBLE", "'1' DAY", table="t1")} b
+    ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end AND b.ts <= a.ts AND {RECENT}"""
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
 QUERIES = [
@@ -36,4 +41,21 @@ QUERIES = [
     ("a join on `a = b OR c = d`", "even", "SELECT a.k, b.n FROM t0 a JOIN t1 b ON a.n = b.n OR a.s = b.s"),
     ("the same as a left join, in batch mode", "batch", "SELECT a.k, b.n FROM t0 a LEFT JOIN t1 b ON a.n = b.n OR a.s = b.s"),
     ("the same in `NOT EXISTS`", "even", "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 b WHERE a.n = b.n OR a.s = b.s)"),
+    ("a join on a band of numbers, with a hot key", "hot", "SELECT a.k FROM t0 a JOIN t1 b ON a.k = b.k AND b.n BETWEEN a.n AND a.n + 1"),
+    ("the same on `a.n + 1 = b.n`, as a left join", "hot", "SELECT a.k, b.s FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND a.n + 1 = b.n"),
+    (
+        "the same on `ABS(TIMESTAMPDIFF(..)) < 5`",
+        "hot",
+        "SELECT a.k, b.n FROM t0 a JOIN t1 b ON a.k = b.k AND ABS(TIMESTAMPDIFF(SECOND, a.ts, b.ts)) < 5",
+    ),
+    ("the same on five seconds, within windows of a day", "hot", DAY_JOIN),
+    ("`NOT EXISTS` within five seconds, with a hot key", "hot", f"SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * {EARLIER} AND {RECENT})"),
+    ("a subquery that sums all earlier rows, with a hot key", "hot", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
+    ("the same in batch mode", "batch", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
+    ("a subquery for the last earlier row, with a hot key", "hot", f"SELECT k, ({LAST}) AS n FROM t0 a"),
+    (
+        "the largest row of each key by a left join, with a hot key",
+        "hot",
+        "SELECT a.k, a.s FROM t0 a LEFT JOIN t0 b ON a.k = b.k AND b.n > a.n WHERE b.k IS NULL",
+    ),
 ]
