@@ -126,7 +126,7 @@ fn an_older_snapshot_is_not_resynced_until_its_replay_has_ended() {
     db.run("DELETE FROM t");
     script.restore_from(&text, older.as_deref());
     let said = script.wait().stderr;
-    assert!(said.contains("was truncated") && said.contains("a snapshot of another job"), "{said}");
+    assert!(said.contains("was truncated") && said.contains("may not be the latest"), "{said}");
 
     script.restore_from(&text, latest.as_deref());
     await_equal(&mut script, &db);

@@ -1,7 +1,8 @@
 //! Whether a restored job's sinks may be ahead of its state. A resync skips the log, so it would leave their later rows.
 
+use flott_dataflow::context::TaskContext;
 use flott_dataflow::lease::LINEAGE;
-use flott_schema::ids::JobId;
+use flott_schema::stable_hash::stable_hash;
 use flott_schema::{Error, Result};
 
 use crate::Table;
@@ -11,19 +12,23 @@ use crate::table::TRUST_SNAPSHOT;
 const SIGNED: u8 = u8::MAX;
 
 pub(crate) struct Replay {
-    /// Equal for all attempts of a job, and all runs with one `--state`. `None` if no resync is ever refused.
+    /// Equal for all attempts of a job, and all runs with one `--state`. `None` if no table keeps its rows.
     job: Option<String>,
     is_written_at_once: bool,
+    is_trusted: bool,
     is_due: bool,
 }
 
 impl Replay {
-    pub fn new(tables: &[Table], job: JobId) -> Self {
-        let is_guarded =
-            tables.iter().any(|table| table.keeps_rows) && !tables.iter().any(|table| table.trusts_snapshot);
+    /// `started_from` is the snapshot that the user has named. It tells apart the runs with one `pipeline.job-id`.
+    pub fn new(tables: &[Table], task: &TaskContext, started_from: Option<&str>) -> Self {
+        let any = |has: fn(&Table) -> bool| tables.iter().any(has);
+        let run = || format!("{} {:08x}", task.job, stable_hash(&started_from) as u32);
         Replay {
-            job: is_guarded.then(|| LINEAGE.get().cloned().unwrap_or_else(|| job.to_string())),
-            is_written_at_once: tables.iter().any(|table| table.is_written_at_once),
+            job: any(|table| table.keeps_rows).then(|| LINEAGE.get().cloned().unwrap_or_else(run)),
+            is_written_at_once: any(|table| table.is_written_at_once),
+            // The user cannot speak for later failures.
+            is_trusted: any(|table| table.trusts_snapshot) && task.attempt == 0,
             is_due: false,
         }
     }
@@ -31,7 +36,7 @@ impl Replay {
     /// A job restores only its latest checkpoint by itself. Any other snapshot may be an older one.
     pub fn restore(&mut self, split: &[u8]) {
         let is_own = parts(split).0 == self.job.as_deref();
-        self.is_due = self.job.is_some() && !split.is_empty() && (self.is_written_at_once || !is_own);
+        self.is_due = self.job.is_some() && !split.is_empty() && !is_own && !self.is_trusted;
     }
 
     /// Whether the capture has yet to pass all that earlier attempts can have read.
@@ -43,9 +48,11 @@ impl Replay {
         self.is_due = false;
     }
 
-    /// The split for an encoded progress. It names no job during a replay, so that a restore of it replays too.
+    /// The split for an encoded progress. It names the job only if no sink can be ahead of it while it is the latest.
     pub fn split(&self, progress: Vec<u8>) -> Vec<u8> {
-        let Some(job) = self.job.as_ref().filter(|_| !self.is_due) else { return progress };
+        let Some(job) = self.job.as_ref().filter(|_| !self.is_due && !self.is_written_at_once) else {
+            return progress;
+        };
         [postcard::to_extend(job, vec![SIGNED]).expect("postcard writes any text"), progress].concat()
     }
 
@@ -54,7 +61,7 @@ impl Replay {
         let reason = match self {
             Replay { is_due: false, .. } => return Ok(()),
             Replay { is_written_at_once: true, .. } => "a sink gets its changes before their checkpoint",
-            _ => "the job started from a snapshot of another job",
+            _ => "that may not be the latest of its job",
         };
         Err(Error::configuration(format!(
             "{cause}. A resync would keep rows that were written after the restored snapshot, since {reason}"
@@ -78,7 +85,8 @@ mod tests {
     use super::*;
 
     fn restored(job: &str, is_written_at_once: bool, split: &[u8]) -> Replay {
-        let mut replay = Replay { job: Some(job.into()), is_written_at_once, is_due: false };
+        let mut replay =
+            Replay { job: Some(job.into()), is_written_at_once, is_trusted: false, is_due: false };
         replay.restore(split);
         replay
     }
@@ -93,7 +101,8 @@ mod tests {
     #[test]
     fn a_replay_outlasts_the_checkpoints_that_are_taken_during_it() {
         let of_a = restored("a", false, &[]).split(vec![2]);
-        assert!(!restored("a", false, &of_a).is_due() && restored("a", true, &of_a).is_due());
+        assert!(!restored("a", false, &of_a).is_due());
+        assert!(restored("a", false, &restored("a", true, &[]).split(vec![2])).is_due());
         let mut b = restored("b", false, &of_a);
         assert!(restored("b", false, &b.split(vec![2])).allow_resync("lost").is_err());
         b.end();

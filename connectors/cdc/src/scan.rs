@@ -16,6 +16,7 @@ use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::operator::{Collector, Operator};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
+use flott_schema::config::options;
 use flott_schema::{Error, Result};
 use flott_types::connector::{
     Changelog, IMPLIED_CHECKPOINTS, Scan, ScanRequest, SharedScan, TableConnector, TableInfo,
@@ -139,9 +140,16 @@ fn build<D: Database>(
     let (tables, settings): (Vec<Table>, _) = members.iter().map(requested).unzip();
     let name = tables.iter().map(|table| &*table.name).collect::<Vec<_>>().join(", ");
     let implied_for = env.options().configuration.text(IMPLIED_CHECKPOINTS).map(String::from);
+    let started_from = env.options().configuration.text(options::RECOVERY_PATH.key()).map(String::from);
     let requests = request_folder(&env.options().configuration);
-    let source =
-        CaptureSource::<D> { tables: tables.clone(), settings, implied_for, requests, database: PhantomData };
+    let source = CaptureSource::<D> {
+        tables: tables.clone(),
+        settings,
+        implied_for,
+        started_from,
+        requests,
+        database: PhantomData,
+    };
     let source = env.add_source(source, &name).parallelism(1);
     let uid = uid(source.upstreams()[0].node);
     let source = source.uid(&uid);

@@ -20,6 +20,8 @@ pub(crate) struct CaptureSource<D: Database> {
     pub tables: Vec<Table>,
     pub settings: Vec<D::Settings>,
     pub implied_for: Option<String>,
+    /// The snapshot that the user has named.
+    pub started_from: Option<String>,
     /// Where `flott resync` leaves its requests.
     pub requests: Option<PathBuf>,
     pub database: PhantomData<fn() -> D>,
