@@ -40,8 +40,23 @@ impl Partners {
     /// Decodes the rows at a place, and returns the next one.
     #[inline]
     pub fn add(&mut self, side: &mut Side, key: &[u8], place: Place) -> Result<Option<Place>> {
-        let start = self.counts.len();
+        self.add_if(side, key, place, |_| true)
+    }
+
+    /// The same for the rows that are `wanted`. It sees each without its match count.
+    #[inline]
+    pub fn add_if(
+        &mut self,
+        side: &mut Side,
+        key: &[u8],
+        place: Place,
+        mut wanted: impl FnMut(&[u8]) -> bool,
+    ) -> Result<Option<Place>> {
+        let (start, header) = (self.counts.len(), if self.has_count { COUNT_BYTES } else { 0 });
         let next = side.read(place, |offset, mut row| {
+            if !wanted(row.get(header..).unwrap_or_default()) {
+                return;
+            }
             self.bytes += row.len() + 1;
             if self.has_deadline && row.is_empty() {
                 // It marks a key with slices.

@@ -1,20 +1,23 @@
-//! Finds the blocks of a hot key that the inequalities of a join allow, so that a change does not meet all its rows.
+//! Finds the rows of a hot key that the inequalities of a join allow, so that a change does not meet them all.
 //!
-//! A block is a page of a list, or a span of a log. An index is no state: one scan builds it, and blocks that were
-//! written are read again before its next use. Entries of rows that are gone only cost a read.
+//! An index names a row by its hash and its *block*: a page of a list, or a span of a log. It is no state. One scan
+//! builds it, and blocks that were written are read again before its next use. Entries of rows that are gone only
+//! cost a read.
 
 use std::collections::BTreeSet;
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use hashbrown::HashMap;
+use hashbrown::{DefaultHashBuilder, HashMap};
 
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::memory::Lease;
 use flott_schema::Result;
 
-use super::bounds::{Bounds, Entry};
+use super::bounds::{Bounds, Entry, Target, WHOLE};
 use super::changes::Change;
+use super::meeting::Run;
 use super::pairs::Condition;
 use super::partners::Partners;
 use super::side::{Place, Side};
@@ -25,14 +28,14 @@ use crate::lists::entries;
 pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 /// Building an index costs about as much as comparing so many changes with all rows.
 const SCANS_MAX: usize = if cfg!(test) { 4 } else { 16 };
-/// A step finds about so many pairs of a change and a block.
+/// A step finds about so many pairs of a change and a target.
 const VISITS_MAX: usize = if cfg!(test) { 8 } else { 1 << 18 };
 /// Indexes may take so much, whatever the pool allows.
 const BYTES_MIN: usize = if cfg!(test) { 16 << 10 } else { 1 << 20 };
 /// What an index takes when it is empty, for each row, and for each block.
 const LIST_BYTES: usize = 256;
-const ROW_BYTES: usize = 40;
-const BLOCK_BYTES: usize = 16;
+const ROW_BYTES: usize = 42;
+const BLOCK_BYTES: usize = 24;
 
 #[derive(PartialEq, Eq, Hash)]
 enum List {
@@ -45,6 +48,8 @@ struct Index {
     /// How often the rows were compared with a change, before they were indexed.
     scans: usize,
     is_used: bool,
+    /// Whether a block has one entry, for lack of memory. That still serves rows that came in order.
+    is_coarse: bool,
     bounds: Bounds,
     /// The numbers of pages, or the starts of spans. It is empty until the index is built.
     blocks: BTreeSet<u32>,
@@ -70,9 +75,10 @@ impl Index {
     }
 }
 
-/// The blocks for the first changes of a key, each with those that it must meet, and the changes that remain.
+/// The blocks for the first changes of a key, and the changes that remain.
 pub struct Visits {
-    pub blocks: Vec<(Place, Vec<Change>)>,
+    /// Each change has the hash of the rows that it meets, and those ascend. Without hashes, it meets the whole block.
+    pub blocks: Vec<(Place, Vec<Change>, Vec<u32>)>,
     pub rest: Vec<Change>,
 }
 
@@ -86,8 +92,9 @@ pub struct Search {
     bytes: usize,
     /// The bytes that were left when unused indexes were last dropped.
     swept_bytes: usize,
-    /// Set once memory has run out. A block then has one entry, which still serves rows that came in order.
-    is_coarse: bool,
+    /// The bytes at which memory has last run out. New indexes are coarse until there is room for twice as many.
+    failed_bytes: usize,
+    hasher: DefaultHashBuilder,
     lease: Option<Lease>,
 }
 
@@ -102,7 +109,8 @@ impl Search {
             indexes,
             bytes: 0,
             swept_bytes: 0,
-            is_coarse: false,
+            failed_bytes: 0,
+            hasher: DefaultHashBuilder::default(),
             lease: None,
         }
     }
@@ -110,8 +118,15 @@ impl Search {
     /// Call it after each batch, since the side's list of writes has no other bound.
     pub fn note_writes(&mut self, stored: &mut Side) {
         for page in stored.lists.pages.take_written() {
-            if let Some(index) = self.indexes.get_mut(&List::Pages(page.list())) {
-                index.written.extend((!index.blocks.is_empty()).then_some(page.number()));
+            let name = List::Pages(page.list());
+            let Some(index) = self.indexes.get_mut(&name).filter(|index| !index.blocks.is_empty()) else {
+                continue;
+            };
+            index.written.insert(page.number());
+            // A scan would now cost little more.
+            if index.written.len() > 2 * index.blocks.len() {
+                self.bytes -= index.bytes();
+                self.indexes.remove(&name);
             }
         }
     }
@@ -168,68 +183,92 @@ impl Search {
         self.indexes.retain(|_, index| std::mem::take(&mut index.is_used));
         self.bytes = self.indexes.values().map(Index::bytes).sum();
         if self.bytes > allowance - allowance / 4 {
-            (self.indexes, self.bytes, self.is_coarse) = (HashMap::new(), 0, true);
+            (self.indexes, self.failed_bytes) = (HashMap::new(), std::mem::take(&mut self.bytes));
         }
         self.swept_bytes = self.bytes;
         self.allowance(self.bytes);
     }
 
+    /// Decodes the rows of a block that have one of the hashes, and adds the runs in which their changes meet them.
+    pub fn pick(
+        &self,
+        (stored, partners): (&mut Side, &mut Partners),
+        (key, block): (&[u8], Place),
+        (changes, hashes): (&[Change], &[u32]),
+        runs: &mut Vec<Run>,
+    ) -> Result<()> {
+        let mut next = partners.rows();
+        // Most rows are not wanted, and one bit tells that for most of those.
+        let bits = hashes.iter().fold(0_u128, |bits, hash| bits | 1 << (hash >> 25));
+        let wanted = |row: &[u8]| {
+            let (hash, before) = (hash_of(&self.hasher, row), runs.len());
+            if bits >> (hash >> 25) & 1 == 0 {
+                return false;
+            }
+            let own = (hashes.partition_point(|other| *other < hash)..hashes.len())
+                .take_while(|at| hashes[*at] == hash);
+            runs.extend(own.map(|at| Run {
+                change: changes[at],
+                candidates: next..next + 1,
+                is_last: false,
+            }));
+            next += u32::from(runs.len() > before);
+            runs.len() > before
+        };
+        partners.add_if(stored, key, block, wanted).map(drop)
+    }
+
     /// Reads the blocks that the index lacks.
     fn update(&mut self, index: &mut Index, stored: &mut Side, (key, list): (&[u8], Place)) -> Result<()> {
-        let (mut entries, mut ends) = (Vec::new(), Vec::new());
-        let mut chain = None;
-        match list {
-            Place::Page(first) if index.blocks.is_empty() => {
-                let wanted = self.bytes + ROW_BYTES * first.rows();
-                self.is_coarse |= wanted > self.allowance(wanted);
-                stored.lists.pages.note_writes();
-                chain = Some(first);
-            }
-            Place::Flat(slot) => add_spans(index, stored.flat.get(slot).2),
-            _ => {}
+        let (mut entries, mut targets, mut chain) = (Vec::new(), Vec::new(), None);
+        if index.blocks.is_empty() {
+            chain = list.page();
+            chain.inspect(|_| stored.lists.pages.note_writes());
+            let wanted = self.bytes + ROW_BYTES * chain.map_or(0, |first| first.rows());
+            index.is_coarse = wanted.max(2 * self.failed_bytes) > self.allowance(wanted);
+        }
+        if let Place::Flat(slot) = list {
+            add_spans(index, stored.flat.get(slot).2);
         }
         while let Some(block) = chain.map(|page| page.number()).or_else(|| index.written.pop_first()) {
             index.blocks.insert(block);
-            let next = self.decoded.add(stored, key, index.place(list, block))?;
+            let next = self.decoded.add_if(stored, key, index.place(list, block), |row| {
+                targets.push([block, if index.is_coarse { WHOLE } else { hash_of(&self.hasher, row) }]);
+                true
+            })?;
             chain = chain.and(next.and_then(Place::page));
-            ends.push((self.decoded.rows() as usize, block));
             if self.decoded.is_full() || chain.is_none() && index.written.is_empty() {
-                index.rows += self.take_entries(stored, &std::mem::take(&mut ends), &mut entries)?;
+                index.rows += targets.len();
+                self.take_entries(stored, std::mem::take(&mut targets), &mut entries)?;
             }
         }
         index.bounds.add(entries);
         Ok(())
     }
 
-    /// Makes entries of the decoded rows, and returns how many those were. `ends` has the end of each block among them.
-    fn take_entries(
-        &mut self,
-        stored: &mut Side,
-        ends: &[(usize, u32)],
-        to: &mut Vec<Entry>,
-    ) -> Result<usize> {
-        let (count, rows) = (self.decoded.rows() as usize, self.decoded.finish()?);
+    /// Makes entries of the decoded rows, each of which has a target.
+    fn take_entries(&mut self, stored: &mut Side, targets: Vec<Target>, to: &mut Vec<Entry>) -> Result<()> {
+        let rows = self.decoded.finish()?;
         self.decoded.store_matches(stored, &rows.matches)?;
-        let (bounds, mut start) = (
-            bounds_of(&self.condition.operands_for(
-                self.side,
-                self.side,
-                &ChangeBatch::new(count, rows.columns)?,
-            )),
-            0,
-        );
-        for &(end, block) in ends {
-            for [low, high] in (std::mem::replace(&mut start, end)..end).filter_map(&bounds) {
-                match to.last_mut() {
-                    Some((last, same)) if *same == block && (self.is_coarse || *last == [low, high]) => {
-                        *last = [last[0].min(low), last[1].max(high)]
-                    }
-                    _ => to.push(([low, high], block)),
+        let rows = ChangeBatch::new(targets.len(), rows.columns)?;
+        let bounds = bounds_of(&self.condition.operands_for(self.side, self.side, &rows));
+        for (row, target) in targets.into_iter().enumerate() {
+            let Some([low, high]) = bounds(row) else { continue };
+            match to.last_mut() {
+                Some((last, same)) if *same == target && (target[1] == WHOLE || *last == [low, high]) => {
+                    *last = [last[0].min(low), last[1].max(high)]
                 }
+                _ => to.push(([low, high], target)),
             }
         }
-        Ok(count)
+        Ok(())
     }
+}
+
+#[inline]
+fn hash_of(hasher: &DefaultHashBuilder, row: &[u8]) -> u32 {
+    // Tests make collisions common.
+    (hasher.hash_one(row) as u32 & if cfg!(test) { 0x8200_0006 } else { u32::MAX }) | 1
 }
 
 /// Divides the new end of a log into spans.
@@ -245,32 +284,33 @@ fn add_spans(index: &mut Index, log: &[u8]) {
     index.log_end = log.len() as u32;
 }
 
-/// A block gets its changes in their order, which keeps the match counts of its rows right.
+/// A row gets its changes in their order, which keeps its match count right.
 fn find(index: &Index, list: Place, changes: &[Change], limits: &[Limits]) -> Visits {
-    let (mut pairs, mut found, mut rest) = (Vec::new(), Vec::new(), changes.iter());
-    // With more entries than this, nearly every block has one.
-    let most = 2 * index.blocks.len();
-    while pairs.len() < VISITS_MAX
-        && let Some(change) = rest.next()
-    {
-        found.clear();
-        if change
-            .rows()
-            .try_for_each(|row| index.bounds.find(limits[row as usize], &mut found, most))
-            .is_break()
-        {
-            pairs.extend(index.blocks.iter().map(|block| (*block, *change)));
-        } else {
-            found.sort_unstable();
-            found.dedup();
-            pairs.extend(found.iter().map(|block| (*block, *change)));
+    let (mut pairs, mut found, mut done) = (Vec::<(Target, u32)>::new(), Vec::new(), 0);
+    // With more entries than this, comparing all rows is cheaper.
+    let most = index.blocks.len().max(index.rows / 8);
+    while pairs.len() < VISITS_MAX && done < changes.len() {
+        let search = |row: u32| index.bounds.find(limits[row as usize], &mut found, most);
+        if changes[done].rows().try_for_each(search).is_break() {
+            found.clear();
+            found.extend(index.blocks.iter().map(|block| [*block, WHOLE]));
         }
+        pairs.extend(found.drain(..).map(|target| (target, done as u32)));
+        done += 1;
     }
-    pairs.sort_by_key(|(block, _)| *block);
-    let visit =
-        |pairs: &[(u32, Change)]| (index.place(list, pairs[0].0), pairs.iter().map(|pair| pair.1).collect());
-    Visits {
-        blocks: pairs.chunk_by(|one, next| one.0 == next.0).map(visit).collect(),
-        rest: rest.copied().collect(),
-    }
+    pairs.sort_unstable();
+    pairs.dedup();
+    let visit = |pairs: &[(Target, u32)]| {
+        let ([block, first], _) = pairs[0];
+        let (mut hashes, mut numbers): (Vec<_>, Vec<_>) =
+            pairs.iter().map(|([_, hash], at)| (*hash, *at)).unzip();
+        if first == WHOLE {
+            hashes.clear();
+            numbers.sort_unstable();
+            numbers.dedup();
+        }
+        (index.place(list, block), numbers.iter().map(|at| changes[*at as usize]).collect(), hashes)
+    };
+    let blocks = pairs.chunk_by(|one, next| one.0[0] == next.0[0]).map(visit).collect();
+    Visits { blocks, rest: changes[done..].into() }
 }

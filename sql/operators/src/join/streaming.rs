@@ -1,7 +1,7 @@
 //! The symmetric hash join of two changelogs, and the interval join.
 //!
 //! A stored row starts with its match count if its side is outer. A batch first meets the partners that are at hand,
-//! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities, a `search` picks those pages.
+//! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities, a `search` picks among those.
 
 use std::collections::VecDeque;
 
@@ -81,10 +81,11 @@ impl StreamingJoin {
 }
 
 /// Which rows some changes meet, from a place on.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, PartialEq)]
 enum Reach {
     All,
-    Block,
+    /// With the hashes that a search has found.
+    Block(Vec<u32>),
     /// The blocks that a search finds.
     Searched,
     /// The same, for changes that follow others of their key.
@@ -212,7 +213,7 @@ impl Joining {
             let more =
                 pages.or(at_hand[0].filter(|at| self.interval.is_some() && Interval::is_sliced(other, *at)));
             for place in log.into_iter().chain(more) {
-                later.push_back((*slot, place, reach, Vec::new()));
+                later.push_back((*slot, place, reach.clone(), Vec::new()));
             }
             candidates[*slot as usize] = (start..partners.rows(), first..later.len() as u32);
         }
@@ -260,15 +261,18 @@ impl Joining {
                 if !rest.is_empty() {
                     part.later.push_front((slot, place, Reach::SearchedAgain, rest));
                 }
-                blocks
-                    .into_iter()
-                    .rev()
-                    .for_each(|(at, changes)| part.later.push_front((slot, at, Reach::Block, changes)));
+                for (block, changes, hashes) in blocks.into_iter().rev() {
+                    part.later.push_front((slot, block, Reach::Block(hashes), changes));
+                }
                 continue;
             }
             let start = partners.rows();
-            let next = match reach {
-                Reach::Block => partners.add(other, key, place).map(|_| None)?,
+            let next = match (reach, &self.searches[1 - part.meeting.side]) {
+                (Reach::Block(hashes), Some(search)) if !hashes.is_empty() => {
+                    search.pick((other, partners), (key, place), (&changes, &hashes), &mut runs)?;
+                    continue;
+                }
+                (Reach::Block(_), _) => partners.add(other, key, place).map(|_| None)?,
                 _ => partners.fill(other, key, place)?,
             };
             let candidates = start..partners.rows();
