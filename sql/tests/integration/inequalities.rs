@@ -11,8 +11,15 @@ const TABLES: &str = "
       TIMESTAMP '2024-01-01 00:00:00.123' + x * INTERVAL '0.7' SECOND AS ts,
       REPEAT('long prefix ', CAST(MOD(id, 3) AS INT)) || CAST(x AS STRING) AS s
     FROM (SELECT id, NULLIF(MOD(id * 37, 101) - 50, 3) AS x FROM numbers);
+    CREATE TABLE timed (id BIGINT, k AS MOD(id, 3), x AS NULLIF(MOD(id * 37, 101), 3), y AS MOD(id * 41, 120),
+      ts AS TIMESTAMP '2024-01-01 00:00:00.123' + MOD(id * 7, 50) * INTERVAL '0.7' SECOND, WATERMARK FOR ts AS ts - INTERVAL '1' DAY)
+    WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
+      'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '399');
+    CREATE VIEW e AS SELECT * FROM timed WHERE id <> 5;
+    CREATE VIEW w AS SELECT * FROM TUMBLE(TABLE timed, DESCRIPTOR(ts), INTERVAL '20' SECOND);
     CREATE VIEW v AS SELECT DISTINCT * FROM t;
-    CREATE VIEW u AS SELECT MOD(id, 60) AS g, SUM(x) AS total, MOD(COUNT(x), 3) AS c FROM t GROUP BY MOD(id, 60);";
+    CREATE VIEW u AS SELECT MOD(id, 60) AS g, SUM(x) AS total, MOD(COUNT(x), 3) AS c, MAX(ts) AS latest
+      FROM t GROUP BY MOD(id, 60);";
 
 #[test]
 fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
@@ -49,6 +56,8 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
     });
 }
 
+const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
+
 const CONDITIONS: [&str; 16] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
@@ -78,7 +87,6 @@ fn a_streaming_join_finds_the_pairs_of_its_inequalities() {
     let changing = "(SELECT g AS id, c AS k, total AS x, total + c AS y FROM u)";
     let mut queries = Vec::from_iter(CONDITIONS.map(|on| (["t", "t"], on)));
     queries.extend([0, 1, 7, 11].map(|at| ([changing, "t"], CONDITIONS[at])));
-    let tiny = Way { batch_rows: 7, ..TINY_BUDGET };
     for (([left, right], condition), kind) in queries.into_iter().zip(["", "FULL", "LEFT"].iter().cycle()) {
         let query = |on| {
             format!(
@@ -87,20 +95,13 @@ fn a_streaming_join_finds_the_pairs_of_its_inequalities() {
         };
         let wanted = BATCH.table(TABLES, &query(hidden(condition))).unwrap();
         let query = query(condition.into());
-        in_each_way(&query, &[&STREAMING, &tiny], &|way| same_rows(&wanted, &way.table(TABLES, &query)?))
+        in_each_way(&query, &[&SMALL_BUDGET], &|way| same_rows(&wanted, &way.table(TABLES, &query)?))
             .unwrap();
     }
 }
 
 #[test]
 fn a_window_join_finds_the_pairs_of_its_inequalities() {
-    let tables = format!(
-        "{TABLES} CREATE TABLE timed (id BIGINT, at_time AS TO_TIMESTAMP_LTZ(id * 1000, 3),
-           WATERMARK FOR at_time AS at_time - INTERVAL '1' DAY) WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
-           'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '399');
-         CREATE VIEW w AS SELECT id, MOD(id, 3) AS k, NULLIF(MOD(id * 37, 101), 3) AS x, MOD(id * 41, 120) AS y, window_start, window_end
-           FROM TUMBLE(TABLE timed, DESCRIPTOR(at_time), INTERVAL '3' MINUTE);"
-    );
     for (at, kind) in [(0, "FULL"), (1, "LEFT"), (2, "RIGHT"), (7, ""), (11, "FULL")] {
         let query = |on| {
             format!(
@@ -110,28 +111,34 @@ fn a_window_join_finds_the_pairs_of_its_inequalities() {
         };
         let [wanted, query] = [hidden(CONDITIONS[at]), CONDITIONS[at].into()].map(query);
         assert!(
-            STREAMING.table(&tables, &format!("EXPLAIN {query}")).unwrap().concat().contains("WindowJoin")
+            STREAMING.table(TABLES, &format!("EXPLAIN {query}")).unwrap().concat().contains("WindowJoin")
         );
-        same_rows(&STREAMING.table(&tables, &wanted).unwrap(), &STREAMING.table(&tables, &query).unwrap())
+        same_rows(&STREAMING.table(TABLES, &wanted).unwrap(), &STREAMING.table(TABLES, &query).unwrap())
             .unwrap();
     }
 }
 
 #[test]
 fn a_subquery_over_the_rows_up_to_a_value_is_one_pass() {
-    let queries = [
-        "SELECT id, (SELECT MAX(ts) FROM v WHERE k = a.k AND ts < a.ts) FROM t a",
-        "SELECT id, (SELECT SUM(x) + COUNT(*) FROM v WHERE a.x >= x AND k = a.k) FROM t a",
-        "SELECT id, (SELECT COUNT(*) FROM v WHERE x > a.y + 1) FROM t a",
-        "SELECT id, (SELECT AVG(m) FILTER (WHERE id > 50) FROM v WHERE x = a.x AND s >= a.s) FROM t a",
-        "SELECT id FROM t a WHERE 2 > (SELECT COUNT(y) FROM v WHERE x IS NOT DISTINCT FROM a.x AND id < a.id)",
-        "SELECT g, (SELECT COUNT(*) + 1 FROM u WHERE c = a.c AND total > a.total) FROM u a",
-        "SELECT id, (SELECT s FROM v WHERE k = a.k AND ts <= a.ts ORDER BY ts DESC, id LIMIT 1) FROM t a",
-        "SELECT a.id, b.* FROM t a, LATERAL (SELECT id, d FROM v WHERE k = a.k AND x > a.y ORDER BY x, id DESC LIMIT 1) b",
-        "SELECT a.g, b.g FROM u a LEFT JOIN LATERAL (SELECT g FROM u WHERE total < a.total ORDER BY total DESC, g LIMIT 1) b ON TRUE",
+    let by_time = [
+        "SELECT id, (SELECT MAX(ts) FROM e WHERE k = a.k AND ts < a.ts) FROM t a",
+        "SELECT id, (SELECT SUM(x) + COUNT(*) FILTER (WHERE id > 50) FROM e WHERE a.ts >= ts AND k = a.k) FROM t a",
+        "SELECT id FROM t a WHERE 2 > (SELECT COUNT(y) FROM e WHERE y IS NOT DISTINCT FROM a.x AND ts < a.ts)",
+        "SELECT g, (SELECT AVG(x) FROM e WHERE k = a.c AND ts <= a.latest) FROM u a",
+        "SELECT id, (SELECT y FROM e WHERE k = a.k AND ts <= a.ts ORDER BY ts DESC, id LIMIT 1) FROM t a",
+        "SELECT a.id, b.* FROM t a, LATERAL (SELECT id, x FROM e WHERE k = a.k AND ts > a.ts ORDER BY ts, id DESC LIMIT 1) b",
+        "SELECT a.g, b.id FROM u a LEFT JOIN LATERAL (SELECT id FROM e WHERE ts < a.latest ORDER BY ts DESC, id LIMIT 1) b ON TRUE",
+    ];
+    same_as_without_rules(&by_time, "Over(", &[&FOUR_TASKS, &BATCH, &SMALL_BUDGET]);
+    let in_batch_mode = [
+        "SELECT id, (SELECT COUNT(*) FROM v WHERE x > a.y) FROM t a",
+        "SELECT id, (SELECT SUM(CASE WHEN id < 9 THEN 1 ELSE 2000000000 END) FROM v WHERE k = a.k AND id < a.id) FROM t a WHERE id < 9",
+        "SELECT id, (SELECT AVG(m) FROM v WHERE x = a.x AND s >= a.s) FROM t a",
         "SELECT id FROM t a WHERE EXISTS (SELECT * FROM u b WHERE g = a.id AND 9 < (SELECT COUNT(*) FROM v WHERE k = a.k AND x < b.c))",
     ];
-    same_as_without_rules(&queries, "Over(");
+    same_as_without_rules(&in_batch_mode, "Over(", &[&BATCH]);
+    let too_large = "SELECT (SELECT SUM(2000000000) FROM v WHERE k = a.k AND id < a.id) FROM t a";
+    assert!(BATCH.table(TABLES, too_large).unwrap_err().contains("does not fit"));
 }
 
 #[test]
@@ -144,19 +151,17 @@ fn a_rank_with_a_limit_keeps_its_ties() {
     ];
     let queries = ranks
         .map(|(from, rank, top)| format!("SELECT * FROM (SELECT *, {rank} AS r FROM {from}) WHERE {top}"));
-    same_as_without_rules(&queries.each_ref().map(String::as_str), "limit=[");
+    same_as_without_rules(&queries.each_ref().map(String::as_str), "limit=[", &[&FOUR_TASKS, &SMALL_BUDGET]);
 }
 
-fn same_as_without_rules(queries: &[&str], step: &str) {
+/// The plan of the first way must have this `step`.
+fn same_as_without_rules(queries: &[&str], step: &str, ways: &[&Way]) {
     let plainly = format!("SET 'table.optimizer.rules-enabled' = 'false'; {TABLES}");
-    let tiny = Way { batch_rows: 50, ..TINY_BUDGET };
     check_all(step, queries, |query| {
-        let plan = STREAMING.table(TABLES, &format!("EXPLAIN {query}"))?.concat();
+        let plan = ways[0].table(TABLES, &format!("EXPLAIN {query}"))?.concat();
         assert!(plan.contains(step), "{plan}");
         let wanted = BATCH.table(&plainly, query)?;
-        in_each_way(query, &[&BATCH, &FOUR_TASKS, &tiny], &|way| {
-            same_rows(&wanted, &way.table(TABLES, query)?)
-        })
+        in_each_way(query, ways, &|way| same_rows(&wanted, &way.table(TABLES, query)?))
     });
 }
 

@@ -6,10 +6,13 @@
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
 use flott_table::over::{Extent, Pick};
+use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
-use crate::exprs::{intern, is_exact, only_overflows, predicate};
+use crate::exprs::{ExprExt, intern, is_exact, is_safe, predicate};
 use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role};
+
+const WIDE: Type = Type::Decimal(38, 0);
 
 /// Rows and probes in one relation.
 struct Merged {
@@ -36,12 +39,14 @@ impl Outer<'_> {
     fn prefix(&self, rel: &Rel, part: &Lifted) -> Option<Comparison> {
         let comparison = self.only_comparison(&part.conditions)?;
         let Comparison { keys, name, inner, outer, .. } = &comparison;
+        // On a stream, only a row near the end of the order is cheap.
+        let is_time = part.rel.role_of(inner).is_row_time() && !part.rel.updates;
         let is_allowed = self.settings.accumulates_subqueries()
             && rel.ttl_ms == [None; 2]
-            && (rel.is_batch || rel.updates && self.settings.state_ttl.is_zero())
+            && (rel.is_batch || rel.updates && is_time && self.settings.state_ttl.is_zero())
             // Otherwise the join is refused, and with a reason.
             && (!keys.is_empty() || part.rel.is_bounded && self.rows.is_bounded);
-        let is_plain = |one: &Expr| only_overflows(one) && is_exact(&one.ty);
+        let is_plain = |one: &Expr| is_safe(one) && is_exact(&one.ty);
         let are_plain =
             keys.iter().flat_map(|key| [&key.inner, &key.outer]).chain([inner, outer]).all(is_plain);
         (is_allowed && are_plain && *name != "<>" && inner.ty == outer.ty).then_some(comparison)
@@ -53,8 +58,8 @@ impl Outer<'_> {
         let of_domain = |expr: &Expr| self.substituted(expr, &domain.conditions);
         let mut probes = Vec::from_iter(keys.iter().map(|key| &key.outer).chain([outer]).map(of_domain));
         let mut rows = Vec::from_iter(keys.iter().map(|key| &key.inner).chain([inner]).cloned());
-        probes.push(Expr::boolean(true));
-        rows.push(Expr::boolean(false));
+        probes.push(Expr::null(Type::Boolean));
+        rows.push(Expr::boolean(true));
         let mut conditions = Vec::new();
         for parameter in self.parameters(&part.conditions).into_values() {
             let column = Expr::column(intern(&mut probes, of_domain(&parameter)), parameter.ty.clone());
@@ -70,43 +75,47 @@ impl Outer<'_> {
             Rel::union(vec![part.rel.clone().filter(known).project(rows), domain.rel.project(probes)]);
         // No row is late for a subquery.
         rel.fields.iter_mut().for_each(|field| field.role = Role::Plain);
-        let (mut partition, is_probe) = (rel.columns(), rel.column(keys.len() + 1));
+        let (mut partition, marker) = (rel.columns(), rel.column(keys.len() + 1));
         let values = partition.split_off(first_value);
         partition.truncate(keys.len());
         // A probe comes before its ties if they do not count. One that is NULL comes before all rows.
-        let order =
-            [(rel.column(keys.len()), name.starts_with('>')), (is_probe.clone(), !name.ends_with('='))];
-        let order = order.map(|(expr, descending)| Order { expr, descending, nulls_first: true }).into();
+        let order = vec![
+            Order { expr: rel.column(keys.len()), descending: name.starts_with('>'), nulls_first: true },
+            Order { expr: marker.clone(), descending: false, nulls_first: !name.ends_with('=') },
+        ];
+        let is_probe = predicate("IS NULL", vec![marker]);
         Merged { rel, over: Over { partition, order, calls: Vec::new() }, is_probe, values, conditions }
     }
 
     /// The aggregates of `rel`, which has no keys, for each value of the parameters.
     pub fn running(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate]) -> Option<Lifted> {
-        let comparison = self.prefix(rel, part)?;
-        let mut values = Vec::new();
-        let mut column = |expr: &Expr| {
-            let value = self.local(part, expr);
-            (!self.is_read_by(&value) && value.is_deterministic()).then(|| intern(&mut values, value))
-        };
-        let places = |call: &Aggregate| {
+        // A new row would change the results of all earlier rows, and not only those of the probes.
+        let comparison =
+            self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'))?;
+        let (mut values, mut wide) = (Vec::new(), Vec::new());
+        for call in calls {
             use Function::{Avg, Count, Max, Min, Sum};
-            // A filter may keep its argument from overflowing.
-            let may_compute =
-                |value: &Expr| !value.can_fail() || only_overflows(value) && call.filter.is_none();
-            let is_cheap = matches!(call.function, Count | Sum | Avg | Min | Max) && !call.is_distinct;
-            (is_cheap && call.argument.iter().chain(&call.filter).all(may_compute)).then_some(())?;
-            let argument = call.argument.as_ref().map_or(Some(None), |value| column(value).map(Some))?;
-            Some((argument, column(call.filter.as_ref().unwrap_or(&Expr::boolean(true)))?))
-        };
-        let places: Vec<_> = calls.iter().map(places).collect::<Option<_>>()?;
+            let mut call = call.clone();
+            (matches!(call.function, Count | Sum | Avg | Min | Max) && !call.is_distinct).then_some(())?;
+            // A sum that no probe asks for must not overflow.
+            if call.function == Sum && call.ty.is_integer() {
+                (call.argument, call.ty) = (Some(call.argument?.cast(&WIDE).ok()?), WIDE);
+            }
+            call.filter.get_or_insert(Expr::boolean(true));
+            for expr in call.exprs_mut() {
+                let value =
+                    Some(self.local(part, expr)).filter(|value| !self.is_read_by(value) && is_safe(value))?;
+                *expr = Expr::column(intern(&mut values, value), expr.ty.clone());
+            }
+            wide.push(call);
+        }
         let merged = self.merged(part, &comparison, values);
-        let analytic = |(call, (argument, filter)): (&Aggregate, (Option<usize>, usize))| {
-            let [argument, filter] =
-                [argument, Some(filter)].map(|at| at.map(|at| merged.values[at].clone()));
-            Analytic::Aggregate(Aggregate { argument, filter, ..call.clone() })
-        };
-        let calls = calls.iter().zip(places).map(analytic).collect();
-        Some(merged.probes(calls))
+        wide.iter_mut().flat_map(Aggregate::exprs_mut).for_each(|expr| *expr = expr.inline(&merged.values));
+        let Lifted { rel, columns, conditions } =
+            merged.probes(wide.into_iter().map(Analytic::Aggregate).collect());
+        let narrowed = columns.into_iter().zip(calls).map(|(result, call)| result.cast(&call.ty).ok());
+        let mut columns: Vec<Expr> = narrowed.collect::<Option<_>>()?;
+        Some(Lifted { rel: computed(rel, &mut columns), columns, conditions })
     }
 
     /// The first row of a rank whose order starts at the outer value, with its number.
@@ -115,8 +124,7 @@ impl Outer<'_> {
         let ties = Vec::from_iter(ties.iter().map(|key| (self.local(part, &key.expr), key)));
         let values = ties.iter().map(|(value, _)| value).chain(&part.columns).cloned();
         let values = Vec::from_iter(values.chain([Expr::boolean(true)]));
-        let is_plain =
-            |value: &Expr| !self.is_read_by(value) && value.is_deterministic() && !value.can_fail();
+        let is_plain = |value: &Expr| !self.is_read_by(value) && is_safe(value);
         if self.local(part, &first.expr) != comparison.inner
             || first.descending != comparison.name.starts_with('<')
             || !values.iter().all(is_plain)
