@@ -24,7 +24,7 @@ use super::side::{Place, Side};
 use crate::batch::join::ordered::{Limits, bounds_of, limits_of};
 use crate::lists::entries;
 
-/// A log up to this size is compared with each change, and a larger one is indexed in spans of half as much.
+/// A log up to this size is compared with each change, and a larger one is indexed in spans of a quarter as much.
 pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 /// Building an index costs about as much as comparing so many changes with all rows.
 const SCANS_MAX: usize = if cfg!(test) { 4 } else { 16 };
@@ -223,7 +223,7 @@ impl Search {
         let (mut entries, mut targets, mut chain) = (Vec::new(), Vec::new(), None);
         if index.blocks.is_empty() {
             chain = list.page();
-            chain.inspect(|_| stored.lists.pages.note_writes());
+            chain.inspect(|_| stored.lists.pages.prepare_for_search());
             let wanted = self.bytes + ROW_BYTES * chain.map_or(0, |first| first.rows());
             index.is_coarse = wanted.max(2 * self.failed_bytes) > self.allowance(wanted);
         }
@@ -275,7 +275,7 @@ fn hash_of(hasher: &DefaultHashBuilder, row: &[u8]) -> u32 {
 fn add_spans(index: &mut Index, log: &[u8]) {
     let (from, mut start) = (index.log_end as usize, None);
     for at in entries(&log[from..]).map(|entry| from + entry.place.start) {
-        if start.is_none_or(|start| at - start >= SMALL_LOG_BYTES / 2) {
+        if start.is_none_or(|start| at - start >= SMALL_LOG_BYTES / 4) {
             start = Some(at);
             index.blocks.insert(at as u32);
             index.written.insert(at as u32);

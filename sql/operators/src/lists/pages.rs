@@ -211,8 +211,10 @@ impl Pages {
         }
     }
 
-    /// From now on, the pages that get a row are kept for [`Self::take_written`].
-    pub fn note_writes(&mut self) {
+    /// From now on, the pages that get a row are kept for [`Self::take_written`]. New pages are small, since a search
+    /// reads one for each row that it finds.
+    pub fn prepare_for_search(&mut self) {
+        self.store.page_bytes = PAGE_BYTES;
         self.written.get_or_insert_default();
     }
 

@@ -20,7 +20,7 @@ const STATES_MIN: usize = if cfg!(test) { 2 } else { 16 };
 /// Of the operator's budget.
 const SHARE: usize = 8;
 /// Blocks may take so much of any budget, since each window would merge all its slices without them.
-const BYTES_MIN: usize = if cfg!(test) { 0 } else { 4 << 20 };
+const BYTES_MIN: usize = if cfg!(test) { 1 } else { 4 << 20 };
 
 /// The times of its slices, and their states by key.
 type Block = (Range<i64>, Vec<u8>);
