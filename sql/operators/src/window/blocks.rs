@@ -19,8 +19,6 @@ const PARTS: i64 = if cfg!(test) { 2 } else { 8 };
 const STATES_MIN: usize = if cfg!(test) { 2 } else { 16 };
 /// Of the operator's budget.
 const SHARE: usize = 8;
-/// Blocks may take so much of any budget, since each window would merge all its slices without them.
-const BYTES_MIN: usize = if cfg!(test) { 1 } else { 4 << 20 };
 
 /// The times of its slices, and their states by key.
 type Block = (Range<i64>, Vec<u8>);
@@ -129,10 +127,7 @@ impl Blocks {
             caches: vec![Cache::Without(i64::MIN); ctx.task.key_groups().end as usize],
             spare: Vec::new(),
             bytes: 0,
-            bytes_max: ctx
-                .state
-                .as_ref()
-                .map_or(usize::MAX, |state| BYTES_MIN.max(state.budget_bytes() / SHARE)),
+            bytes_max: ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes() / SHARE),
         })
     }
 
