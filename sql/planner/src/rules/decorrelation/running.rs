@@ -9,10 +9,25 @@ use flott_table::over::{Extent, Pick};
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
-use crate::exprs::{ExprExt, intern, is_exact, is_safe, predicate};
+use crate::exprs::{ExprExt, cast_back, intern, is_exact, is_safe, predicate};
 use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role};
 
 const WIDE: Type = Type::Decimal(38, 0);
+
+/// The result of a call in its own type.
+fn narrowed((result, call): (Expr, &Aggregate)) -> Option<Expr> {
+    if result.ty == call.ty {
+        return Some(result);
+    }
+    let narrow = cast_back(&result, &call.ty);
+    let fits = predicate(
+        "OR",
+        vec![predicate("IS NULL", vec![result]), predicate("IS NOT NULL", vec![narrow.clone()])],
+    );
+    let message = format!("the SUM of a subquery overflows {}; cast its argument to a wider type", call.ty);
+    let checked = Expr::call("$REQUIRE", vec![fits, Expr::string(&message)]).ok()?;
+    Expr::call("CASE", vec![checked, narrow, Expr::null(call.ty.clone())]).ok()
+}
 
 /// Rows and probes in one relation.
 struct Merged {
@@ -113,8 +128,7 @@ impl Outer<'_> {
         wide.iter_mut().flat_map(Aggregate::exprs_mut).for_each(|expr| *expr = expr.inline(&merged.values));
         let Lifted { rel, columns, conditions } =
             merged.probes(wide.into_iter().map(Analytic::Aggregate).collect());
-        let narrowed = columns.into_iter().zip(calls).map(|(result, call)| result.cast(&call.ty).ok());
-        let mut columns: Vec<Expr> = narrowed.collect::<Option<_>>()?;
+        let mut columns: Vec<Expr> = columns.into_iter().zip(calls).map(narrowed).collect::<Option<_>>()?;
         Some(Lifted { rel: computed(rel, &mut columns), columns, conditions })
     }
 
