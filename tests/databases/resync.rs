@@ -142,7 +142,9 @@ fn a_state_folder_resyncs_after_a_kill_unless_a_sink_is_written_at_once() {
         let text = job(&db, KEEPS, KEEPS).replace(&db.jdbc("copy"), &(db.jdbc("copy") + guarantee));
         std::fs::write(folder.path().join("job.sql"), text).unwrap();
         let command = || {
-            let mut command = flott(&["sql", "--state", "state", "-f", "job.sql"]);
+            // A job that has completed a checkpoint would repeat the refusal with backoff, and never end.
+            let mut command =
+                flott(&["sql", "-Drestart-strategy.type=none", "--state", "state", "-f", "job.sql"]);
             command.current_dir(&folder);
             command
         };
