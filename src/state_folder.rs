@@ -1,5 +1,7 @@
 //! `--state DIR`: a folder in which a job of this host keeps its checkpoints, and from which the same command resumes.
 
+mod timeline;
+
 use std::fs::{File, TryLockError};
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -21,6 +23,8 @@ const ORPHAN_WAIT: Duration = Duration::from_secs(12);
 const LINEAGE_FILE: &str = "lineage";
 /// Holds the folder in the configuration of the job. Change capture looks there for requests.
 const KEY: &str = "pipeline.global-job-parameters.state-folder";
+/// Change capture reads it.
+const TIMELINE_KEY: &str = "pipeline.global-job-parameters.state-timeline";
 /// For a job that sets none.
 pub const DEFAULT_INTERVAL: &str = "10 s";
 
@@ -78,6 +82,9 @@ impl StateFolder {
         jobs.iter().filter(|job| !is_needed(job)).try_for_each(std::fs::remove_dir_all).map_err(failed)?;
         let mut settings = Vec::from(kept(&folder));
         settings.push((KEY, folder));
+        let manifest = newest.as_ref().map(|newest| newest.join(MANIFEST_FILE));
+        let timeline = timeline::resume(&self.path, manifest.as_deref()).map_err(failed)?;
+        settings.extend((!timeline.is_empty()).then_some((TIMELINE_KEY, timeline)));
         if let Some(newest) = newest {
             eprintln!("resuming from {}", newest.display());
             settings.push((options::RECOVERY_PATH.key(), newest.display().to_string()));
@@ -128,10 +135,14 @@ pub fn claim(configuration: &Configuration, job: &str) -> Result<()> {
 
 fn lineage(path: &Path) -> std::io::Result<String> {
     if path.metadata().map_or(0, |file| file.len()) == 0 {
-        let random = || RandomState::new().hash_one(path);
-        std::fs::write(path, format!("{:016x}{:016x}", random(), random()))?;
+        std::fs::write(path, random_name())?;
     }
     std::fs::read_to_string(path)
+}
+
+fn random_name() -> String {
+    let random = || RandomState::new().hash_one(());
+    format!("{:016x}{:016x}", random(), random())
 }
 
 /// The folders of the jobs that have run there.

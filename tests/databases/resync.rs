@@ -1,5 +1,7 @@
 //! `'scan.keep-rows'`: a new snapshot mends a SQL job's state and sinks.
 
+use std::process::Command;
+
 use super::pipelines::Group;
 use crate::cluster_support::Cluster;
 use crate::process::{flott, run};
@@ -162,6 +164,37 @@ fn a_state_folder_resyncs_after_a_kill_unless_a_sink_is_written_at_once() {
                 let said = run(&mut command()).stderr;
                 assert!(said.contains("gets its changes before their checkpoint"), "{said}");
             }
+        }
+    }
+}
+
+#[test]
+fn a_state_folder_from_a_backup_is_not_resynced() {
+    for flags in ["-a", "-r"] {
+        let (Some(db), folder) = (Product::Postgres.database(), tempfile::tempdir().unwrap()) else { return };
+        create(&db);
+        std::fs::write(folder.path().join("job.sql"), job(&db, KEEPS, KEEPS)).unwrap();
+        let command = || {
+            let mut command =
+                flott(&["sql", "-Drestart-strategy.type=none", "--state", "state", "-f", "job.sql"]);
+            command.current_dir(&folder);
+            command
+        };
+        let shell =
+            |line: &str| drop(run(Command::new("sh").args(["-c", line]).current_dir(&folder)).succeeded());
+        for (change, then) in [("u", "state backup"), ("t", "backup state")] {
+            db.run(&format!("INSERT INTO {change} VALUES (-1, 1, '')"));
+            let job = Group::spawn(&mut command());
+            eventually(|| wrong(&db), [""; 0]);
+            drop(job);
+            shell(&format!("rm -rf {}; cp {flags} {then}", then.split_once(' ').unwrap().1));
+        }
+        // The sink has this row, and the backup lacks it.
+        db.run("DELETE FROM t WHERE id = -1");
+        eventually(|| db.try_rows(&format!("SELECT pg_drop_replication_slot('{}')", db.name)).is_ok(), true);
+        for _ in 0..2 {
+            let said = run(&mut command()).stderr;
+            assert!(said.contains("may not be the latest"), "{said}");
         }
     }
 }

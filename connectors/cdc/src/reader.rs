@@ -66,7 +66,7 @@ impl<D: Database> Reader<D> {
     pub fn new(source: CaptureSource<D>, ctx: &OperatorContext) -> Self {
         Reader {
             desk: Desk::open(&source.tables, ctx.task.snapshots.last_commit_waits()),
-            replay: Replay::new(&source.tables, &ctx.task, source.started_from.as_deref()),
+            replay: Replay::new(&source.tables, &ctx.task, &source.origin),
             source,
             ctx: ctx.clone(),
             progress: None,

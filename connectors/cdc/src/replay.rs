@@ -2,6 +2,7 @@
 
 use flott_dataflow::context::TaskContext;
 use flott_dataflow::lease::LINEAGE;
+use flott_schema::config::{Configuration, options};
 use flott_schema::stable_hash::stable_hash;
 use flott_schema::{Error, Result};
 
@@ -11,8 +12,36 @@ use crate::table::TRUST_SNAPSHOT;
 /// Starts a split that has the name of its job before the progress. No progress has this version.
 const SIGNED: u8 = u8::MAX;
 
+/// The command changes it when a state folder turns out to be a copy.
+const STATE_TIMELINE: &str = "pipeline.global-job-parameters.state-timeline";
+
+/// What tells apart the runs that have one `--state` or one `pipeline.job-id`.
+#[derive(Clone)]
+pub(crate) struct Origin {
+    timeline: String,
+    /// The snapshot that the user has named.
+    snapshot: Option<String>,
+}
+
+impl Origin {
+    pub fn of(configuration: &Configuration) -> Self {
+        let text = |key| configuration.text(key).map(String::from);
+        Origin {
+            timeline: text(STATE_TIMELINE).unwrap_or_default(),
+            snapshot: text(options::RECOVERY_PATH.key()),
+        }
+    }
+
+    fn job(&self, task: &TaskContext) -> String {
+        match LINEAGE.get() {
+            Some(lineage) => format!("{lineage}{}", self.timeline),
+            None => format!("{} {:08x}", task.job, stable_hash(&self.snapshot.as_deref()) as u32),
+        }
+    }
+}
+
 pub(crate) struct Replay {
-    /// Equal for all attempts of a job, and all runs with one `--state`. `None` if no table keeps its rows.
+    /// Equal for all attempts of a job, and all runs on one timeline of `--state`. `None` if no table keeps its rows.
     job: Option<String>,
     is_written_at_once: bool,
     is_trusted: bool,
@@ -20,12 +49,11 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    /// `started_from` is the snapshot that the user has named. It tells apart the runs with one `pipeline.job-id`.
-    pub fn new(tables: &[Table], task: &TaskContext, started_from: Option<&str>) -> Self {
+    pub fn new(tables: &[Table], task: &TaskContext, origin: &Origin) -> Self {
         let any = |has: fn(&Table) -> bool| tables.iter().any(has);
-        let run = || format!("{} {:08x}", task.job, stable_hash(&started_from) as u32);
+
         Replay {
-            job: any(|table| table.keeps_rows).then(|| LINEAGE.get().cloned().unwrap_or_else(run)),
+            job: any(|table| table.keeps_rows).then(|| origin.job(task)),
             is_written_at_once: any(|table| table.is_written_at_once),
             // The user cannot speak for later failures.
             is_trusted: any(|table| table.trusts_snapshot) && task.attempt == 0,

@@ -16,7 +16,6 @@ use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::operator::{Collector, Operator};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
-use flott_schema::config::options;
 use flott_schema::{Error, Result};
 use flott_types::connector::{
     Changelog, IMPLIED_CHECKPOINTS, Scan, ScanRequest, SharedScan, TableConnector, TableInfo,
@@ -24,6 +23,7 @@ use flott_types::connector::{
 
 use crate::kept::Kept;
 use crate::output::{SNAPSHOT_BEGINS, SNAPSHOTS_END, Tagged};
+use crate::replay::Origin;
 use crate::requests::request_folder;
 use crate::source::CaptureSource;
 use crate::{Database, OPTIONS, Startup, Table};
@@ -140,13 +140,13 @@ fn build<D: Database>(
     let (tables, settings): (Vec<Table>, _) = members.iter().map(requested).unzip();
     let name = tables.iter().map(|table| &*table.name).collect::<Vec<_>>().join(", ");
     let implied_for = env.options().configuration.text(IMPLIED_CHECKPOINTS).map(String::from);
-    let started_from = env.options().configuration.text(options::RECOVERY_PATH.key()).map(String::from);
+    let origin = Origin::of(&env.options().configuration);
     let requests = request_folder(&env.options().configuration);
     let source = CaptureSource::<D> {
         tables: tables.clone(),
         settings,
         implied_for,
-        started_from,
+        origin,
         requests,
         database: PhantomData,
     };

@@ -10,6 +10,7 @@ use flott_schema::Result;
 
 use crate::output::Tagged;
 use crate::reader::Reader;
+use crate::replay::Origin;
 use crate::{Database, Startup, Table};
 
 /// The encoded progress, after what `replay` adds. It is empty at the start.
@@ -20,8 +21,7 @@ pub(crate) struct CaptureSource<D: Database> {
     pub tables: Vec<Table>,
     pub settings: Vec<D::Settings>,
     pub implied_for: Option<String>,
-    /// The snapshot that the user has named.
-    pub started_from: Option<String>,
+    pub origin: Origin,
     /// Where `flott resync` leaves its requests.
     pub requests: Option<PathBuf>,
     pub database: PhantomData<fn() -> D>,
