@@ -1,14 +1,15 @@
 //! A single RocksDB database.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, DBRawIterator, Options, ReadOptions, SstFileWriter, WriteOptions};
 
 use flott_dataflow::snapshot::{ScanRange, WantedKey};
 use flott_schema::key_group::KeyGroupRange;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::deferral::Urgency;
@@ -32,7 +33,8 @@ const OUTER_KEYS: [[u8; 1]; 2] = [[0], [0xff]];
 /// A database with the rows of one operator in one task.
 pub(crate) struct Database {
     database: DB,
-    options: Options,
+    /// For the files that it ingests.
+    options: Mutex<Options>,
     /// Decides which rows compaction drops.
     pub(super) expiry: Arc<Expiry>,
     directory: PathBuf,
@@ -94,7 +96,7 @@ impl Database {
         ending::wait_at_the_end();
         Ok(Database {
             database,
-            options,
+            options: Mutex::new(options),
             expiry,
             directory: directory.into(),
             next_file: AtomicU64::new(0),
@@ -122,7 +124,8 @@ impl Database {
         rows: impl FnOnce(&mut dyn FnMut(RowRef<'_>) -> Result<()>) -> Result<()>,
     ) -> Result<()> {
         let name = format!("rows-{}", self.next_file.fetch_add(1, Ordering::Relaxed));
-        let mut files = SortedFiles { spans, ..SortedFiles::new(&self.options, &self.directory, name) };
+        let options = lock(&self.options).clone();
+        let mut files = SortedFiles { spans, ..SortedFiles::new(&options, &self.directory, name) };
         rows(&mut |row| files.row(row))?;
         self.ingest(files.finish()?)
     }
@@ -150,7 +153,8 @@ impl Database {
     }
 
     /// Defers or hastens the compaction of a write-heavy database.
-    pub(crate) fn set_urgency(&self, urgency: Urgency) -> Result<()> {
+    pub(crate) fn set_urgency(&self, urgency: Urgency, tuning: &Tuning) -> Result<()> {
+        *lock(&self.options) = tuning.options_at(urgency).clone();
         let changes = Tuning::merging(urgency);
         let changes = changes.each_ref().map(|(name, value)| (*name, value.as_str()));
         self.database.set_options(&changes).map_err(|error| self.refused(&error))

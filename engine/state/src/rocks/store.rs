@@ -75,7 +75,9 @@ impl RocksStore {
         let (may_defer, rows_expire) = (self.place.service.tuning.may_defer, self.database.expiry.is_used());
         let change =
             lock(&self.deferral).decide(may_defer, rows_expire).filter(|_| self.place.is_write_heavy);
-        if let Some(Err(error)) = change.map(|urgency| self.database.set_urgency(urgency)) {
+        if let Some(Err(error)) =
+            change.map(|urgency| self.database.set_urgency(urgency, &self.place.service.tuning))
+        {
             tracing::warn!("compaction keeps its settings: {error}");
         }
     }

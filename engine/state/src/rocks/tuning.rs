@@ -24,6 +24,9 @@ const OPEN_FILES_MAX: i32 = 512;
 const OVERLAPPING_FILES: i32 = 8;
 /// Deferred compaction keeps three times as many files open, so it needs this limit on them.
 const OPEN_FILES_TO_DEFER: u64 = 16_384;
+/// Of a write-heavy database. A lookup reads and decompresses a whole block, so eager compaction writes small ones.
+const BLOCK_BYTES: usize = 16 << 10;
+const EAGER_BLOCK_BYTES: usize = 4 << 10;
 const BITS_PER_KEY: f64 = 10.0;
 /// Readahead per compaction input file. There are about ten, and this memory is outside the cache budget.
 const COMPACTION_READ_BYTES: usize = 128 << 10;
@@ -72,6 +75,8 @@ const EAGER: Merging =
 pub(crate) struct Tuning {
     options: Options,
     write_heavy: Options,
+    /// For the files that are ingested while compaction is eager.
+    eager: Options,
     pub(super) may_defer: bool,
     /// Block, index and filter cache of all databases, and the sum of their tasks' shares.
     cache: Mutex<(Cache, usize)>,
@@ -126,7 +131,7 @@ impl Tuning {
         options.set_stats_persist_period_sec(0);
         options.set_stats_dump_period_sec(0);
         let mut write_heavy = options.clone();
-        blocks.set_block_size(16 << 10);
+        blocks.set_block_size(BLOCK_BYTES);
         // Level 0 holds whole sorted runs here.
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(false);
         write_heavy.set_block_based_table_factory(&blocks);
@@ -149,8 +154,11 @@ impl Tuning {
         ));
         // A negative level makes LZ4 skip faster over data without matches.
         write_heavy.set_compression_options(-14, -32, 0, 0);
+        let mut eager = write_heavy.clone();
+        blocks.set_block_size(EAGER_BLOCK_BYTES);
+        eager.set_block_based_table_factory(&blocks);
         let may_defer = flott_host::raise_open_files().is_ok_and(|limit| limit >= OPEN_FILES_TO_DEFER);
-        Tuning { options, write_heavy, may_defer, cache: Mutex::new((cache, 0)) }
+        Tuning { options, write_heavy, eager, may_defer, cache: Mutex::new((cache, 0)) }
     }
 
     pub(crate) fn options(&self) -> &Options {
@@ -162,8 +170,12 @@ impl Tuning {
         if is_write_heavy { &self.write_heavy } else { &self.options }
     }
 
+    pub(crate) fn options_at(&self, urgency: Urgency) -> &Options {
+        if urgency == Urgency::Eager { &self.eager } else { &self.write_heavy }
+    }
+
     /// The changes to an open write-heavy database for another urgency.
-    pub(crate) fn merging(urgency: Urgency) -> [(&'static str, String); 2] {
+    pub(crate) fn merging(urgency: Urgency) -> [(&'static str, String); 3] {
         let Merging { runs, width_min, stop_style, size_ratio, amplification_percent } = match urgency {
             Urgency::Deferred => DEFERRED,
             Urgency::Prompt => PROMPT,
@@ -173,7 +185,9 @@ impl Tuning {
             "{{min_merge_width={width_min};stop_style=kCompactionStopStyle{stop_style};size_ratio={size_ratio};\
              max_size_amplification_percent={amplification_percent}}}"
         );
+        let block_bytes = if urgency == Urgency::Eager { EAGER_BLOCK_BYTES } else { BLOCK_BYTES };
         [
+            ("block_based_table_factory", format!("{{block_size={block_bytes}}}")),
             ("level0_file_num_compaction_trigger", runs.to_string()),
             ("compaction_options_universal", universal),
         ]

@@ -207,7 +207,7 @@ fn deferred_compaction_keeps_more_files_until_it_resumes() {
     let folder = tempfile::tempdir().unwrap();
     let tuning = Tuning::new(&crate::options::StateOptions::new(folder.path()));
     let database = Database::open(folder.path(), tuning.options_for(true)).unwrap();
-    database.set_urgency(crate::rocks::Urgency::Deferred).unwrap();
+    database.set_urgency(crate::rocks::Urgency::Deferred, &tuning).unwrap();
     for file in 0..80 {
         let keys = [[0, file], [1, file]];
         let rows =
@@ -216,7 +216,7 @@ fn deferred_compaction_keeps_more_files_until_it_resumes() {
     }
     database.settle();
     assert_eq!(database.files(), 80);
-    database.set_urgency(crate::rocks::Urgency::Prompt).unwrap();
+    database.set_urgency(crate::rocks::Urgency::Prompt, &tuning).unwrap();
     database.settle();
     assert!(database.files() < 32, "{}", database.files());
 }
