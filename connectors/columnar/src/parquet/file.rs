@@ -24,7 +24,7 @@ use flott_schema::{Error, Result};
 use super::bounds::Leaf;
 use super::column::LazyColumn;
 use super::footer::{look_over, page_bytes};
-use super::{Parquet, hive, unreadable};
+use super::{Parquet, hive, numbers, unreadable};
 use crate::calendar::Julian;
 use crate::filter::value_at;
 use crate::nested::with_leaves;
@@ -305,9 +305,14 @@ impl Opened for ParquetFile {
         if schema.column(leaf).physical_type() == PhysicalType::INT96 {
             return None;
         }
+        let group = self.row_groups().get(block)?;
+        let (chunk, ty) = (group.columns().get(leaf)?, self.schema().field(column).data_type());
+        if let Some(numbers) = numbers::open(&self.pages, chunk, group.num_rows().try_into().ok()?, ty) {
+            return Some(numbers);
+        }
         let metadata = self.as_views.get_or_init(|| as_views(&self.metadata)).clone()?;
         let (pages, mask) = (self.pages.clone(), ProjectionMask::leaves(schema, [leaf]));
-        let bytes = self.row_groups().get(block)?.columns().get(leaf)?.uncompressed_size().try_into().ok()?;
+        let bytes = chunk.uncompressed_size().try_into().ok()?;
         Some(Box::new(LazyColumn::new(bytes, move || pages.reader(&metadata, &mask, block, batch_rows))))
     }
 

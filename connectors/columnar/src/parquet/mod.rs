@@ -11,6 +11,7 @@ mod encoder;
 mod file;
 mod footer;
 mod hive;
+mod numbers;
 mod schema;
 
 use std::path::PathBuf;
