@@ -1,5 +1,6 @@
 //! `GROUP BY`, with `ROLLUP`, `CUBE` and `GROUPING SETS`.
 
+mod finest;
 mod windowed;
 
 use flott_expr::Expr;
@@ -200,19 +201,26 @@ impl Grouping {
     }
 
     /// Aggregates. Afterwards, `keys` are what the first columns stand for.
-    pub fn group(
-        &mut self,
-        rel: Rel,
-        mut calls: Vec<Aggregate>,
-        binder: &mut Binder,
-        span: Span,
-    ) -> Result<Rel> {
+    pub fn group(&mut self, rel: Rel, calls: Vec<Aggregate>, binder: &mut Binder, span: Span) -> Result<Rel> {
         if let Some(grouped) = self.over_slices(&rel, calls.clone(), binder, span)? {
             self.keys.extend((self.sets.len() > 1).then(set_number));
             return Ok(grouped);
         } else if self.sets.len() == 1 {
             return Ok(rel.group(self.keys.clone(), calls));
         }
+        match self.over_finest(&rel, &calls, binder, span)? {
+            Some(grouped) => Ok(grouped),
+            None => self.over_copies(rel, calls, binder, span),
+        }
+    }
+
+    fn over_copies(
+        &mut self,
+        rel: Rel,
+        mut calls: Vec<Aggregate>,
+        binder: &mut Binder,
+        span: Span,
+    ) -> Result<Rel> {
         let (mut values, first) = (Vec::new(), self.keys.len() + 1);
         for call in &mut calls {
             // `COUNT(*)` must not count the rows that are added below.

@@ -27,7 +27,9 @@ pub struct KeyColumns {
 
 fn zeroed<N: ArrowNativeType>(values: ScalarBuffer<N>, nulls: Option<&NullBuffer>) -> ScalarBuffer<N> {
     let Some(nulls) = nulls else { return values };
-    values.iter().zip(nulls).map(|(value, is_valid)| if is_valid { *value } else { N::default() }).collect()
+    let mut values = values.to_vec();
+    (!nulls.inner()).set_indices().for_each(|row| values[row] = N::default());
+    values.into()
 }
 
 impl Part {
