@@ -44,6 +44,8 @@ struct OpenFile<O> {
 /// Takes the place of `filters` and `current`.
 struct Query {
     sieve: FileSieve,
+    /// How many of its tests have chosen the blocks.
+    applied_tests: usize,
     /// The columns that are read, ascending.
     columns: Vec<usize>,
     current: Option<(usize, BlockRows)>,
@@ -82,18 +84,14 @@ impl<K: Kind, R: Records> ColumnDecoder<K, R> {
         let all = opened.schema().clone();
         let bind = |filter: &Filter, schema: &SchemaRef| filter.bind(schema.fields());
         let filters = self.filters.iter().map(|filter| bind(filter, &all)).collect::<Result<Vec<_>>>()?;
-        let mut blocks = places(&opened, &filters);
+        let blocks = places(&opened, &filters);
         let binding = self.records.binding(all.fields())?;
         let mut query = None;
         if let (Some(sieve), Binding::Fields { found, .. }) = (&self.sieve, &binding) {
-            let sieve = FileSieve::new(sieve.clone(), found);
-            blocks
-                .iter_mut()
-                .zip(&sieve.blocks(&opened))
-                .for_each(|(place, is_kept)| place.is_wanted = is_kept);
             let is_read = |at: &usize| found.iter().any(|bound| bound.column == *at);
             query = Some(Query {
-                sieve,
+                sieve: FileSieve::new(sieve.clone(), found),
+                applied_tests: usize::MAX,
                 columns: (0..all.fields().len()).filter(is_read).collect(),
                 current: None,
             });
@@ -149,6 +147,12 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
     fn go_to(&mut self, offset: u64, skip: u64) -> Result<Option<u64>> {
         let Some(file) = &mut self.file else { return Err(no_file()) };
         file.current = None;
+        if let Some(Query { sieve, applied_tests, .. }) = &mut file.query
+            && std::mem::replace(applied_tests, sieve.ready_tests()) != *applied_tests
+        {
+            let kept = without_panic(|| Ok(sieve.blocks(&file.opened)))?;
+            file.blocks.iter_mut().zip(&kept).for_each(|(place, is_kept)| place.is_wanted = is_kept);
+        }
         let first = file.blocks.partition_point(|place| place.offset < offset);
         // Finish a partly read block, even if the filters have changed.
         let wanted = file.blocks[first..].iter().position(|place| skip > 0 || place.is_wanted);
@@ -156,7 +160,7 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
         let BlockPosition { block, offset, .. } = file.blocks[index];
         let row_bytes = (block.bytes / block.rows.max(1)).max(1);
         let batch_rows = (BATCH_BYTES / row_bytes).clamp(1, BATCH_ROWS) as usize;
-        if let Some(Query { sieve, columns, current }) = &mut file.query {
+        if let Some(Query { sieve, columns, current, .. }) = &mut file.query {
             *current = None;
             let rows = (index, skip..block.rows);
             let steps = (batch_rows, batch_rows.max((BATCH_BYTES / row_bytes) as usize));

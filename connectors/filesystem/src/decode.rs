@@ -22,6 +22,7 @@ use flott_schema::{Context as _, Error, Result};
 use flott_types::pushdown::{Condition, Pushdown};
 use flott_types::{Column, Type, ZoneId};
 
+use crate::joins::Joins;
 use crate::lines::{Lines, Text};
 use crate::warehouse::TextFormat;
 
@@ -92,6 +93,7 @@ pub struct Decoding {
     pub hive_zone: Option<ZoneId>,
     /// On the positions of stored columns.
     pub conditions: Vec<Condition>,
+    pub joins: Joins,
     /// A reader ends after so many rows.
     pub limit: Option<u64>,
 }
@@ -127,6 +129,7 @@ impl Decoding {
             on_bad_record: OnBadRecord::Fail,
             hive_zone: None,
             conditions: Vec::new(),
+            joins: Joins::default(),
             limit: None,
         }
     }
@@ -145,7 +148,8 @@ impl Decoding {
     pub fn files(&self, path: &Path, stored: &[Column]) -> AnyFiles {
         let (table, columns) = (self.table(stored), stored.to_vec());
         let read = stored.iter().map(|column| (column.ty != Type::Null).then(|| column.clone())).collect();
-        let sieve = Arc::new(Sieve::new(self.conditions.clone(), read, from_file));
+        let sieve =
+            Arc::new(Sieve::new(self.conditions.clone(), read, from_file).joined(self.joins.stored.clone()));
         match &self.kind {
             Kind::Lines(format) => {
                 ByKind::Lines(self.lines(path, Lines { format: (**format).clone(), columns }))
@@ -170,7 +174,10 @@ impl Decoding {
     }
 
     pub fn reader(&self, stored: &[Column], ctx: &OperatorContext) -> Result<SplitReader> {
-        let files = match self.files(Path::new(""), stored) {
+        // The rows of a later attempt may be kept for another attempt of the join, which could have other keys.
+        let joins = if ctx.task.attempt == 0 { self.joins.clone() } else { Joins::default() };
+        let decoding = Decoding { joins, ..self.clone() };
+        let files = match decoding.files(Path::new(""), stored) {
             ByKind::Lines(files) => ByKind::Lines(files.reader(ctx)?),
             ByKind::Text(files) => ByKind::Text(files.reader(ctx)?),
             ByKind::Avro(files) => ByKind::Avro(files.reader(ctx)?),
@@ -183,6 +190,7 @@ impl Decoding {
             is_open: false,
             name: String::new(),
             constants: Vec::new(),
+            joins: decoding.joins,
             left: self.limit.unwrap_or(u64::MAX),
         })
     }
@@ -204,6 +212,7 @@ pub struct SplitReader {
     pub is_open: bool,
     name: String,
     constants: Vec<(usize, ArrayRef)>,
+    joins: Joins,
     /// The rows that the query may still need.
     left: u64,
 }
@@ -234,6 +243,9 @@ fn lines<D: LineDecoder<Record = ()>>(
 impl SplitReader {
     /// `constants` have one value each, and their positions in the table, in order.
     pub fn open(&mut self, split: FileSplit, constants: Vec<(usize, ArrayRef)>) -> Result<()> {
+        if self.joins.refuse(&constants) {
+            return Ok(());
+        }
         (self.name, self.constants, self.is_open) = (split.path.display().to_string(), constants, true);
         any_kind!(&mut self.files, files => files.add_split(split))
     }

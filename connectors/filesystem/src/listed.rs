@@ -19,11 +19,13 @@ use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceR
 use flott_schema::{Context as _, Error, Result};
 use flott_types::connector::{Lookup, PartitionFilter, Scan, ScanRequest};
 use flott_types::pushdown::{Condition, Pushdown};
+use flott_types::runtime_filter::RuntimeFilter;
 use flott_types::statistics::Statistics;
 use flott_types::{Column, ZoneId};
 use serde::{Deserialize, Serialize};
 
 use crate::decode::{Decoding, Kind, SplitReader, conditions_on, load};
+use crate::joins::Joins;
 use crate::partitions::{Partitions, constant};
 use crate::statistics::{TIME_MAX, estimate, list, of_partitions, placed};
 use crate::table::Table;
@@ -49,6 +51,7 @@ pub struct Listed {
     follow: Follow,
     filter: Option<PartitionFilter>,
     conditions: Vec<Condition>,
+    joins: Joins,
     limit: Option<u64>,
 }
 
@@ -67,6 +70,7 @@ impl Listed {
             partitions,
             filter: None,
             conditions: Vec::new(),
+            joins: Joins::default(),
             limit: None,
         })
     }
@@ -110,6 +114,7 @@ impl Listed {
             on_bad_record: self.on_bad_record.clone(),
             hive_zone: Some(zone),
             conditions: self.conditions.clone(),
+            joins: self.joins.clone(),
             limit: self.limit,
             ..Decoding::new(kind)
         })
@@ -142,6 +147,13 @@ impl Scan for Listed {
         let (conditions, limit) = (conditions_on(pushdown, &self.partitions.stored), pushdown.limit);
         let is_used = self.is_rereadable() && (limit.is_some() || !conditions.is_empty());
         is_used.then(|| Box::new(Listed { conditions, limit, ..self.clone() }) as _)
+    }
+
+    fn joined(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
+        Some(Box::new(Listed {
+            joins: self.joins.with(column, filter, &self.partitions.stored),
+            ..self.clone()
+        }))
     }
 
     fn statistics(&self) -> Option<Statistics> {

@@ -18,6 +18,7 @@ use flott_schema::{Context as _, Result};
 use flott_types::Column;
 use flott_types::connector::{Changelog, Lookup, PartitionFilter, Scan, ScanRequest};
 use flott_types::pushdown::Pushdown;
+use flott_types::runtime_filter::RuntimeFilter;
 use flott_types::statistics::Statistics;
 
 use crate::connector::Reading;
@@ -214,6 +215,13 @@ impl Scan for Reading {
         scan.is_unordered |= pushdown.limit == Some(u64::MAX);
         let is_used = pushdown.limit.is_some() || !scan.decoding.conditions.is_empty();
         (is_used && self.is_rereadable()).then(|| Box::new(scan) as _)
+    }
+
+    fn joined(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
+        let (mut scan, stored) = (self.clone(), &self.partitions.stored);
+        scan.decoding.joins = self.decoding.joins.with(column, filter, stored);
+        let is_used = matches!(self.decoding.kind, Kind::Parquet | Kind::Orc) || !stored.contains(&column);
+        is_used.then(|| Box::new(scan) as _)
     }
 
     fn statistics(&self) -> Option<Statistics> {

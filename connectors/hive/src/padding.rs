@@ -9,6 +9,7 @@ use flott_schema::Result;
 use flott_types::Type;
 use flott_types::connector::{Lookup, PartitionFilter, Scan, ScanRequest};
 use flott_types::pushdown::{Condition, Pushdown};
+use flott_types::runtime_filter::RuntimeFilter;
 use flott_types::statistics::Statistics;
 
 /// The positions of the padded columns.
@@ -81,6 +82,11 @@ impl Scan for Trimmed<Box<dyn Scan>> {
         let mut pushdown = pushdown.clone();
         pushdown.conditions.retain(|condition| self.1.ignores(condition));
         Some(self.1.clone().scan(self.0.pushed_down(&pushdown)?))
+    }
+
+    fn joined(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
+        let is_padded = self.1.0.contains(&column);
+        Some(self.1.clone().scan(self.0.joined(column, filter).filter(|_| !is_padded)?))
     }
 
     fn statistics(&self) -> Option<Statistics> {

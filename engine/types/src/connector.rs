@@ -18,6 +18,7 @@ use crate::catalog::ExternalCatalog;
 use crate::lookup::KeyLookup;
 use crate::options::OptionSpec;
 use crate::pushdown::Pushdown;
+use crate::runtime_filter::RuntimeFilter;
 use crate::statistics::Statistics;
 use crate::{Column, Tz, ZoneId};
 
@@ -156,6 +157,12 @@ pub trait Scan {
 
     /// A scan that may leave out rows which the query does not need. The query still filters and limits its rows.
     fn pushed_down(&self, _pushdown: &Pushdown) -> Option<Box<dyn Scan>> {
+        None
+    }
+
+    /// A scan that may leave out the rows whose value in a column is no key of a join.
+    #[doc(hidden)]
+    fn joined(&self, _column: usize, _filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
         None
     }
 

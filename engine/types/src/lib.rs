@@ -12,6 +12,8 @@ pub mod lookup;
 pub mod options;
 pub mod pushdown;
 pub mod retry;
+#[doc(hidden)]
+pub mod runtime_filter;
 pub mod statistics;
 pub mod text;
 pub mod time_pattern;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::former::{Feature, Generation};
 
 /// For suggestions. The batch size is a setting of the session.
-const KEYS: [&str; 21] = [
+const KEYS: [&str; 22] = [
     "table.exec.dead-letter.table",
     "table.exec.dead-letter.max-per-minute",
     "table.exec.sink.type-length-enforcer",
@@ -33,6 +33,7 @@ const KEYS: [&str; 21] = [
     "table.exec.batch-size",
     "table.optimizer.multi-join.enabled",
     "table.optimizer.rules-enabled",
+    "table.optimizer.runtime-filter.enabled",
 ];
 /// Families of Flink's tuning options, which cannot change a final result. Unknown members are accepted too.
 const IGNORED: [&str; 5] = [
@@ -67,6 +68,8 @@ pub struct PlannerSettings {
     pub conflict_timeout: Option<Duration>,
     /// Uses the general operators and shares no subplans, to test the special cases against.
     pub without_rules: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub without_runtime_filters: bool,
     /// Whether each operator is a vertex of its own.
     pub without_chaining: bool,
     /// Off by default: its state differs from that of a chain of joins.
@@ -267,6 +270,9 @@ impl PlannerSettings {
             "table.optimizer.former-changes" => self.has_former_changes = either("false", "true")?,
             "table.optimizer.multi-join.enabled" => self.uses_multi_join = either("false", "true")?,
             "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,
+            "table.optimizer.runtime-filter.enabled" => {
+                self.without_runtime_filters = !either("false", "true")?
+            }
             _ if is_known_key(key) => {}
             "table.exec.emit.early-fire.enabled" | "table.exec.emit.late-fire.enabled"
                 if !either("false", "true")? => {}

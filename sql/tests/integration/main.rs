@@ -34,6 +34,8 @@ mod pushdown;
 mod random;
 mod released;
 mod restarts;
+mod rollups;
+mod runtime_filters;
 mod server;
 mod state;
 mod subqueries;

@@ -35,8 +35,17 @@ pub struct BlockRows {
     batch_rows: usize,
     step_rows_max: usize,
     step_rows: usize,
-    /// For each test, the steps that it still sits out.
-    resting: Vec<u32>,
+    /// The most selective tests come first.
+    trials: Vec<Trial>,
+}
+
+/// How a test has fared.
+struct Trial {
+    test: usize,
+    /// The share of the rows that passed last time, with a penalty for text.
+    passed: f32,
+    /// The steps that it still sits out.
+    resting: u32,
 }
 
 /// The columns without a reader of their own, which are decoded before any test.
@@ -65,7 +74,7 @@ impl BlockRows {
             batch_rows,
             step_rows_max: step_rows_max.min(STEP_VALUES_MAX / columns.len().max(1)).max(batch_rows),
             step_rows: batch_rows,
-            resting: vec![0; sieve.tests.len()],
+            trials: (0..sieve.tests.len()).map(|test| Trial { test, passed: 0.0, resting: 0 }).collect(),
         }
     }
 
@@ -156,9 +165,12 @@ impl BlockRows {
         };
         // What is decoded anyway is filtered as cheaply by the query.
         let is_sifted = arrays.iter().any(Option::is_none);
-        for (test, resting) in
-            sieve.tests.iter().zip(&mut self.resting).filter(|one| is_sifted && one.0.is_cheap)
-        {
+        self.trials.sort_by(|one, other| one.passed.total_cmp(&other.passed));
+        for Trial { test, passed, resting } in &mut self.trials {
+            let test = &sieve.tests[*test];
+            if !is_sifted || !test.is_for_rows() {
+                continue;
+            }
             if *resting > 0 {
                 *resting -= 1;
                 continue;
@@ -170,6 +182,8 @@ impl BlockRows {
             let passing =
                 sieve.rows(test, |place| arrays[places.binary_search(&place).ok()?].as_ref(), count);
             let kept = passing.count_set_bits();
+            // A text costs more to decode and to compare than a number.
+            *passed = kept as f32 / count as f32 + if sieve.reads_text(test) { 0.5 } else { 0.0 };
             if kept == 0 {
                 return Some(0);
             } else if kept * 4 > count * 3 {

@@ -13,6 +13,7 @@ use arrow_ord::sort::sort_to_indices;
 use arrow_schema::DataType;
 use flott_schema::Result;
 use flott_types::pushdown::{Comparison, Condition};
+use flott_types::runtime_filter::RuntimeFilter;
 use flott_types::{Column, Type};
 
 use crate::open::Opened;
@@ -40,6 +41,7 @@ pub struct Bounds {
 #[derive(Clone, Debug)]
 pub struct Sieve {
     conditions: Vec<Condition>,
+    joins: Vec<(usize, RuntimeFilter)>,
     /// By the positions in the conditions. `None` for a column that is not read from files.
     columns: Vec<Option<Column>>,
     convert: Convert,
@@ -47,11 +49,23 @@ pub struct Sieve {
 
 impl Sieve {
     pub fn new(conditions: Vec<Condition>, columns: Vec<Option<Column>>, convert: Convert) -> Self {
-        Sieve { conditions: conditions.into_iter().map(without_long_lists).collect(), columns, convert }
+        let conditions = conditions.into_iter().map(without_long_lists).collect();
+        Sieve { conditions, joins: Vec::new(), columns, convert }
+    }
+
+    /// Only rows are needed whose values in these columns are keys of joins.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn joined(self, joins: Vec<(usize, RuntimeFilter)>) -> Self {
+        Sieve { joins, ..self }
     }
 
     fn column(&self, at: usize) -> Option<&Column> {
         self.columns.get(at)?.as_ref()
+    }
+
+    fn reads_text(&self, test: &Test) -> bool {
+        test.columns.iter().filter_map(|at| self.column(*at)).any(|column| column.ty == Type::String)
     }
 }
 
@@ -93,11 +107,41 @@ fn look_into(condition: &Condition, columns: &mut Vec<usize>) -> usize {
     count
 }
 
-/// The conditions on the same columns.
+/// The conditions on the same columns, or the filter of a join.
 pub struct Test {
-    condition: Condition,
+    check: Check,
     columns: Vec<usize>,
-    pub is_cheap: bool,
+}
+
+enum Check {
+    Rows(Condition),
+    /// It has too many comparisons for each row.
+    Statistics(Condition),
+    Join(RuntimeFilter),
+}
+
+impl Test {
+    /// Whether it can refuse anything yet.
+    fn is_ready(&self) -> bool {
+        !matches!(&self.check, Check::Join(filter) if filter.keys().is_none())
+    }
+
+    pub fn is_for_rows(&self) -> bool {
+        !matches!(self.check, Check::Statistics(_)) && self.is_ready()
+    }
+
+    fn passing(&self, known: &Known<'_>, len: usize) -> BooleanBuffer {
+        let (keys, column) = match &self.check {
+            Check::Rows(condition) | Check::Statistics(condition) => return passing(condition, known, len),
+            Check::Join(filter) => (filter.keys(), &self.columns[0]),
+        };
+        let found = keys.and_then(|keys| match known {
+            _ if keys.is_empty() => Some(BooleanBuffer::new_unset(len)),
+            Known::Rows(all) => keys.rows(all.get(column)?),
+            Known::Bounds(all) => all.get(column).map(|bounds| keys.ranges(&bounds.least, &bounds.greatest)),
+        });
+        found.unwrap_or_else(|| BooleanBuffer::new_set(len))
+    }
 }
 
 /// A sieve for one file.
@@ -118,17 +162,25 @@ impl FileSieve {
             columns.sort();
             grouped.entry((is_cheap, columns)).or_default().push(condition.clone());
         }
-        let test =
-            |((is_cheap, columns), parts)| Test { condition: Condition::And(parts), columns, is_cheap };
-        let mut tests: Vec<Test> = grouped.into_iter().map(test).collect();
-        let is_text = |at: &usize| sieve.column(*at).is_some_and(|column| column.ty == Type::String);
-        tests.sort_by_key(|test| (test.columns.len(), test.columns.iter().any(is_text)));
+        let test = |((is_cheap, columns), parts)| {
+            let check = if is_cheap { Check::Rows } else { Check::Statistics };
+            Test { check: check(Condition::And(parts)), columns }
+        };
+        let of_joins = sieve.joins.iter().filter(|(at, _)| sieve.column(*at).is_some());
+        let of_joins =
+            of_joins.map(|(at, filter)| Test { check: Check::Join(filter.clone()), columns: vec![*at] });
+        let mut tests: Vec<Test> = grouped.into_iter().map(test).chain(of_joins).collect();
+        tests.sort_by_key(|test| (test.columns.len(), sieve.reads_text(test)));
         let place = |at: &usize| {
             let name = &sieve.column(*at)?.name;
             Some((*at, found.iter().find(|bound| bound.name == *name)?.column))
         };
         let places = tests.iter().flat_map(|test| &test.columns).filter_map(place).collect();
         FileSieve { sieve, places, tests }
+    }
+
+    pub fn reads_text(&self, test: &Test) -> bool {
+        self.sieve.reads_text(test)
     }
 
     /// The file's columns that a test needs.
@@ -143,6 +195,15 @@ impl FileSieve {
         let unknown = || arrow_array::new_null_array(&ty.arrow(), bounds.rows.len());
         let (least, greatest) = both.unwrap_or_else(|| (unknown(), unknown()));
         Some(Bounds { least, greatest, ..bounds })
+    }
+
+    /// How many tests can refuse anything. The number grows as joins learn their keys.
+    pub fn ready_tests(&self) -> usize {
+        self.ready().count()
+    }
+
+    fn ready(&self) -> impl Iterator<Item = &Test> {
+        self.tests.iter().filter(|test| test.is_ready())
     }
 
     /// Which blocks may have rows that pass.
@@ -160,9 +221,9 @@ impl FileSieve {
             };
             Some((*at, self.declared(*at, bounds)?))
         };
-        self.tests.iter().fold(BooleanBuffer::new_set(rows.len()), |kept, test| {
+        self.ready().fold(BooleanBuffer::new_set(rows.len()), |kept, test| {
             let known = test.columns.iter().filter_map(of_column).collect();
-            &kept & &passing(&test.condition, &Known::Bounds(&known), rows.len())
+            &kept & &test.passing(&Known::Bounds(&known), rows.len())
         })
     }
 
@@ -170,14 +231,16 @@ impl FileSieve {
     pub fn pages(&self, file: &impl Opened, block: usize, rows: Range<u64>) -> Vec<Range<u64>> {
         let mut refused: Vec<Range<u64>> = Vec::new();
         // The pages of different columns begin at different rows.
-        for (at, place) in &self.places {
+        for (at, place) in
+            self.places.iter().filter(|(at, _)| self.ready().any(|test| test.columns.contains(at)))
+        {
             let Some(bounds) = file.page_bounds(block, *place).and_then(|bounds| self.declared(*at, bounds))
             else {
                 continue;
             };
             let (counts, known) = (bounds.rows.clone(), BTreeMap::from([(*at, bounds)]));
             for test in self.tests.iter().filter(|test| test.columns.contains(at)) {
-                let kept = passing(&test.condition, &Known::Bounds(&known), counts.len());
+                let kept = test.passing(&Known::Bounds(&known), counts.len());
                 let mut start = 0;
                 for (count, is_kept) in counts.iter().zip(&kept) {
                     refused.extend((!is_kept).then_some(start..start + count));
@@ -206,7 +269,7 @@ impl FileSieve {
             let values = column(*self.places.get(at)?)?;
             Some((*at, (self.sieve.convert)(values, &self.sieve.column(*at)?.ty).ok()?))
         };
-        passing(&test.condition, &Known::Rows(&test.columns.iter().filter_map(of_column).collect()), len)
+        test.passing(&Known::Rows(&test.columns.iter().filter_map(of_column).collect()), len)
     }
 }
 

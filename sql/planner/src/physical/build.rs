@@ -51,7 +51,8 @@ enum BadPairs {
 impl Plan {
     /// Returns the rows of a query, and nothing for inserts.
     pub fn build(&self, env: &StreamEnv) -> Result<Option<ChangeStream>> {
-        let (mut streams, mut scans) = (Vec::<ChangeStream>::new(), Scans::new(self, &self.uids));
+        let links = self.runtime_filters();
+        let (mut streams, mut scans) = (Vec::<ChangeStream>::new(), Scans::new(self, &self.uids, &links));
         let (time_origins, copies, fills) = (self.time_origins(), self.copies(), self.fills());
         let (mut groups, mut errors, merged) = (Groups::default(), Vec::new(), self.merged_tables());
         let (mut senders, letter_scan, is_of_streams) =
@@ -159,7 +160,7 @@ impl Plan {
                 }
                 Step::Stream(step) => step.build(&all, &name, &uid),
                 Step::Batch(step) => step.build(self, at, &all, &name, &uid)?,
-                Step::HashJoin(step) => step.build(self, at, &all, &name, &mut senders)?.uid(&uid),
+                Step::HashJoin(step) => step.build(self, at, &all, &name, (&mut senders, &links))?.uid(&uid),
                 Step::Unnest(step) => step.build(self, at, input(), &name, &mut senders)?.uid(&uid),
                 Step::Upserts(spec) => {
                     let spec = spec.clone();

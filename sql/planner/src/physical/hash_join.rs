@@ -13,6 +13,7 @@ use super::keys::{Key, joined, projected};
 use super::lower::Lowering;
 use super::node::{Node, Step, joined_names};
 use super::plan::Plan;
+use super::runtime_filters::Link;
 use super::steps::HashJoin;
 use crate::exprs::{ExprExt, all_of};
 use crate::logical::{Joining, Rel, Semi};
@@ -29,7 +30,7 @@ impl HashJoin {
         at: usize,
         inputs: &[&ChangeStream],
         name: &str,
-        senders: &mut Senders,
+        (senders, links): (&mut Senders, &[Link]),
     ) -> Result<ChangeStream> {
         let (spec, names) =
             (self.spec.clone(), joined_names(plan.nodes[at].1.iter().map(|input| &plan.nodes[*input].0)));
@@ -45,8 +46,16 @@ impl HashJoin {
             Some(all) if all == side => inputs[side].broadcast(),
             Some(_) => inputs[side].clone(),
         });
+        let filters = Vec::from_iter(
+            links.iter().filter(|link| link.join == at).map(|link| (link.key, link.filter.clone())),
+        );
+        let has_all = self.broadcast == Some(spec.build);
         Ok(senders.noting(left.env(), test.sends_letters(), || {
-            left.transform_with(&[&right], name, move |ctx| Ok(spec.operator(ctx, test.open(ctx))))
+            left.transform_with(&[&right], name, move |ctx| {
+                let (part, parts) = if has_all { (0, 1) } else { (ctx.task.subtask, ctx.task.parallelism) };
+                let collectors = filters.iter().map(|(key, filter)| (*key, filter.collector(part, parts)));
+                Ok(spec.operator(ctx, test.open(ctx), collectors.collect()))
+            })
         }))
     }
 }

@@ -35,6 +35,7 @@ mod prefilter;
 mod pushdown;
 mod rank;
 mod remember;
+mod runtime_filters;
 mod scan;
 mod shared_tables;
 mod sharing;

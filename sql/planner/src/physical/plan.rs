@@ -281,6 +281,7 @@ impl Plan {
         let (mut text, mut shown) = (String::new(), vec![false; self.nodes.len()]);
         let mut open: Vec<(usize, usize)> = self.roots.iter().rev().map(|root| (*root, 0)).collect();
         let merged = Vec::from_iter(self.merged_tables().into_iter().filter(|all| self.deletes(all)));
+        let links = self.runtime_filters();
         while let Some((at, depth)) = open.pop() {
             let ((node, inputs), indent) = (&self.nodes[at], "  ".repeat(depth));
             if std::mem::replace(&mut shown[at], true) {
@@ -295,6 +296,13 @@ impl Plan {
             _ = write!(text, "{indent}#{at} {}({}) changelog=[{kinds}]", node.kind, node.detail);
             if let Some(pushed) = self.pushed.get(&at) {
                 _ = write!(text, " pushed=[{pushed}]");
+            }
+            let filters = links.iter().flat_map(|link| {
+                let own = link.scans.iter().filter(|(scan, _)| *scan == at);
+                own.map(|(_, column)| format!("{} by #{}", node.names[*column], link.join))
+            });
+            if let filters @ [_, ..] = &Vec::from_iter(filters)[..] {
+                _ = write!(text, " runtime-filters=[{}]", filters.join(", "));
             }
             if let Some(delivery) = self.describe_delivery(at) {
                 _ = write!(text, " delivery=[{delivery}]");

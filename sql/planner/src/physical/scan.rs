@@ -13,6 +13,7 @@ use super::node::{Node, Step};
 use super::operator::Operator;
 use super::plan::Plan;
 use super::remember::key_columns;
+use super::runtime_filters::Link;
 use crate::exprs::{columns, paths};
 use crate::letter_scan::is_sender;
 use crate::table::Source;
@@ -24,7 +25,7 @@ pub struct Scans<'a> {
     uids: &'a [String],
     /// These are by position in the plan.
     sources: BTreeMap<usize, &'a Source>,
-    /// Those that are pruned, read in order, or only copied.
+    /// Those that are pruned, filtered by joins, read in order, or only copied.
     adapted: BTreeMap<usize, Source>,
     journals: Vec<bool>,
     orders: Vec<bool>,
@@ -33,8 +34,9 @@ pub struct Scans<'a> {
 }
 
 impl<'a> Scans<'a> {
-    pub fn new(plan: &'a Plan, uids: &'a [String]) -> Self {
-        let (mut sources, mut adapted, journals) = (BTreeMap::new(), BTreeMap::new(), plan.journals());
+    pub fn new(plan: &'a Plan, uids: &'a [String], links: &[Link]) -> Self {
+        let (mut sources, mut adapted, journals) =
+            (BTreeMap::new(), BTreeMap::<_, Source>::new(), plan.journals());
         let is_at_once = plan.shows_captures_at_once();
         for (at, (node, _)) in plan.nodes.iter().enumerate() {
             let Step::Scan(source) = &node.step else { continue };
@@ -46,6 +48,14 @@ impl<'a> Scans<'a> {
             let ordered = at_once.flatten().or(ordered);
             adapted.extend(ordered.map(|scan| source.with_scan(scan)).or(pruned).map(|source| (at, source)));
             sources.insert(at, &**source);
+        }
+        for link in links {
+            for (at, column) in &link.scans {
+                let source = adapted.get(at).unwrap_or(sources[at]);
+                let joined =
+                    source.scan.joined(*column, &link.filter).map(|scan| (*at, source.with_scan(scan)));
+                adapted.extend(joined);
+            }
         }
         Scans { plan, uids, sources, adapted, journals, orders: plan.orders(), built: BTreeMap::new() }
     }

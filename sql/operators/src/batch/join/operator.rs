@@ -6,6 +6,7 @@ use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::memory::Lease;
 use flott_schema::{Error, Result};
+use flott_types::runtime_filter::KeyCollector;
 
 use super::output::Output;
 use super::pass::{Part, Pass, Progress};
@@ -30,6 +31,8 @@ pub struct Joining {
     pass: Option<Pass>,
     /// What passes have left on disk.
     parts: Vec<Part>,
+    /// For runtime filters, each with the position of its key on the expected build side.
+    collectors: Vec<(usize, KeyCollector)>,
 }
 
 impl Joining {
@@ -51,6 +54,7 @@ impl Joining {
             inputs: Some(inputs),
             pass: None,
             parts: Vec::new(),
+            collectors: Vec::new(),
         }
     }
 
@@ -112,6 +116,9 @@ impl BatchOperator for Joining {
     fn process(&mut self, side: usize, batch: ChangeBatch, _out: &mut ColumnarOutput<'_>) -> Result<()> {
         self.output.note_input(side, &batch);
         let spec = &self.output.spec;
+        if side == spec.build {
+            self.collectors.iter_mut().for_each(|(key, collector)| collector.add(&batch.columns()[*key]));
+        }
         match (&mut self.inputs, &mut self.pass) {
             _ if self.has_ended[side] => {
                 return Err(Error::internal("a join gets rows of an input that has ended"));
@@ -131,6 +138,9 @@ impl BatchOperator for Joining {
 
     fn input_ended(&mut self, side: usize) -> Result<()> {
         self.has_ended[side] = true;
+        if side == self.output.spec.build {
+            self.collectors.iter_mut().for_each(|(_, collector)| collector.end());
+        }
         Ok(())
     }
 
@@ -158,8 +168,9 @@ impl HashJoin {
         &self,
         ctx: &OperatorContext,
         condition: Option<Arc<dyn Condition>>,
+        collectors: Vec<(usize, KeyCollector)>,
     ) -> impl ColumnarOperator + use<> {
         let spec = self.clone();
-        BatchRunner::new(ctx, move |ctx| Ok(Joining::open(ctx, spec, condition)))
+        BatchRunner::new(ctx, move |ctx| Ok(Joining { collectors, ..Joining::open(ctx, spec, condition) }))
     }
 }

@@ -99,7 +99,7 @@ fn rig(spec: &HashJoin, condition: Option<Arc<Differs>>, settings: Settings) -> 
             "join",
             "join",
         );
-        Tagged(spec.operator(&ctx, condition.clone().map(|one| one as _)), ctx)
+        Tagged(spec.operator(&ctx, condition.clone().map(|one| one as _), Vec::new()), ctx)
     })
 }
 
