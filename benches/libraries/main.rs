@@ -1,10 +1,11 @@
-//! Flott's Avro, dynamic Protobuf and Parquet decoder beside the crates that could replace them. `docs/libraries.md`
+//! Flott's Avro, JSON, dynamic Protobuf and Parquet decoder beside the crates that could replace them. `docs/libraries.md`
 //! has the results.
 //!
-//! `cargo bench -p flott-benches --features libraries --bench libraries -- [avro|manifests|protobuf|parquet|behaviour]`
+//! `cargo bench -p flott-benches --features libraries --bench libraries -- [avro|json|manifests|protobuf|parquet|behaviour]`
 
 mod avro;
 mod behaviour;
+mod json;
 mod manifests;
 mod measure;
 mod orders;
@@ -15,8 +16,9 @@ mod scans;
 static ALLOCATOR: flott::MiMalloc = flott::MiMalloc;
 
 fn main() -> Result<(), String> {
-    let parts: [(&str, fn()); 5] = [
+    let parts: [(&str, fn()); 6] = [
         ("avro", avro::run),
+        ("json", json::run),
         ("manifests", manifests::run),
         ("protobuf", protobuf::run),
         ("parquet", scans::run),

@@ -13,7 +13,7 @@
   patterns  the same for Nexmark's four pattern queries
   functions the rate of functions in Python over 100 million rows, with their child processes
   tpch      the queries of TPC-H, whose answers are compared with DuckDB's
-  tpcds     which queries of TPC-DS plan, and which have a join without an equality; --run compares their answers too
+  tpcds     which queries of TPC-DS plan, and which have a join without an equality; with --run, as tpch
   nexmark   Nexmark's queries over JSON lines in a file, or with --kafka in a topic
 
 The script builds a release unless FLOTT_BIN names one, and installs DuckDB and the TPC generator with pip. Flink needs a JDK 17.
@@ -294,21 +294,26 @@ class Bench:
             cost = self.ours(functions.script(functions.FORMULAS[name], folder), functions.settings(folder))
             row(name, rows / cost.cpu / 1e6, rows / cost.seconds / 1e6)
 
-    def tpch(self) -> None:
-        folder, ratios = tpc.generate(self.args.data, "tpch", self.args.scale), []
+    def beside_duckdb(self, suite: str) -> None:
+        folder, ratios = tpc.generate(self.args.data, suite, self.args.scale), []
         tables, views = tpc.tables(folder), tpc.duckdb_views(folder)
         heading("query", "Flott", "peak MiB", "DuckDB", "ratio")
         for path in filter(lambda path: self.wants(path.stem), tpc.files(self.args.queries)):
-            setup, [query] = tpc.statements(path)
-            try:
-                peer = self.peer(f"duckdb {folder.name} {path.stem}", partial(self.on_duckdb, views + setup, query))
-                cost = self.answered(tables + setup, views + setup, query, folder / f"{path.stem}.json")
-                ratios.extend([cost.cpu / peer] if peer else [])
-                row(path.stem, cost.cpu, round(cost.peak_mib), peer or "", cost.cpu / peer if peer else "")
-            except Failure as failure:
-                self.fail(path.stem, failure)
+            setup, queries = tpc.statements(path)
+            for part, query in enumerate(queries):
+                name = path.stem + ("ab"[part] if len(queries) > 1 else "")
+                try:
+                    peer = self.peer(f"duckdb {folder.name} {name}", partial(self.on_duckdb, views + setup, query))
+                    cost = self.answered(tables + setup, views + setup, query, folder / f"{name}.json")
+                    ratios.extend([cost.cpu / peer] if peer else [])
+                    row(name, cost.cpu, round(cost.peak_mib), peer or "", cost.cpu / peer if peer else "")
+                except Failure as failure:
+                    self.fail(name, failure)
         if ratios:
             print(f"\n{len(ratios)} queries: {geometric_mean(ratios):.2f} times DuckDB in the geometric mean, at most {max(ratios):.2f}.")
+
+    def tpch(self) -> None:
+        self.beside_duckdb("tpch")
 
     def answered(self, tables: str, views: str, query: str, answer: Path) -> Cost:
         """Runs a query, and compares its rows with DuckDB's, which `answer` keeps."""
@@ -331,8 +336,9 @@ class Bench:
         return min((cost for cost, _ in runs), key=lambda cost: cost.cpu)
 
     def tpcds(self) -> None:
-        folder, planned, equal = tpc.generate(self.args.data, "tpcds", self.args.scale), 0, 0
-        tables, views = tpc.tables(folder), tpc.duckdb_views(folder)
+        if self.args.run:
+            return self.beside_duckdb("tpcds")
+        tables, planned = tpc.tables(tpc.generate(self.args.data, "tpcds", self.args.scale)), 0
         paths = [path for path in tpc.files(self.args.queries) if self.wants(path.stem)]
         for path in paths:
             with suppress(Failure):
@@ -341,14 +347,7 @@ class Bench:
                 planned += 1
                 if crosses := len(re.findall(r"Join\(.*on=\[\]", plans)):
                     print(f"{path.stem}: {crosses} joins without a condition")
-                try:
-                    if self.args.run:
-                        costs = [self.answered(tables, views, query, folder / f"{path.stem}.json").cpu for query in queries]
-                        print(f"{path.stem}: {sum(costs):.2f} CPU-seconds", flush=True)
-                        equal += 1
-                except Failure as failure:
-                    self.fail(path.stem, failure)
-        print(f"{planned} of {len(paths)} queries plan." + (f" {equal} have DuckDB's answer." if self.args.run else ""))
+        print(f"{planned} of {len(paths)} queries plan.")
 
     def explained(self, name: str, tables: str, queries: list[str]) -> str:
         try:
@@ -396,7 +395,7 @@ def main() -> bool:
     add("--without", default="", help="peers to leave out: flink,duckdb")
     add("--peers", type=Path, metavar="FILE", help="keeps the peers' figures, and reuses those that it has")
     add("--kafka", action="store_true", help="nexmark reads a topic of a broker that it starts")
-    add("--run", action="store_true", help="tpcds also runs its queries")
+    add("--run", action="store_true", help="tpcds runs its queries")
     add("-D", type=lambda text: text.split("=", 1), action="append", default=[], metavar="KEY=VALUE", help="a setting for Flott")
     args = parser.parse_args()
     if args.suite in ("patterns", "tpch", "tpcds", "nexmark") and not (args.queries and any(args.queries.glob("*.sql"))):
