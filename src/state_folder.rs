@@ -84,7 +84,7 @@ impl StateFolder {
         settings.push((KEY, folder));
         let manifest = newest.as_ref().map(|newest| newest.join(MANIFEST_FILE));
         let timeline = timeline::resume(&self.path, manifest.as_deref()).map_err(failed)?;
-        settings.extend((!timeline.is_empty()).then_some((TIMELINE_KEY, timeline)));
+        settings.push((TIMELINE_KEY, timeline));
         if let Some(newest) = newest {
             eprintln!("resuming from {}", newest.display());
             settings.push((options::RECOVERY_PATH.key(), newest.display().to_string()));

@@ -3,25 +3,25 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 const FILE: &str = "timeline";
 /// The file's time of modification. A copy that does not preserve times has another.
 const MARK: Duration = Duration::from_secs(1_000_000_000);
+/// For file systems without times of creation. A manifest's inode last changes when it is renamed.
+const RENAMED_WITHIN_SECONDS: i64 = 10;
 
-/// The name of the timeline on which a job resumes from this manifest. That of an older version's folder is empty.
+/// The name of the timeline on which a job resumes from this manifest.
 pub fn resume(folder: &Path, manifest: Option<&Path>) -> io::Result<String> {
     let (path, mark) = (folder.join(FILE), SystemTime::UNIX_EPOCH + MARK);
-    let is_marked =
-        path.try_exists()?.then(|| path.metadata()?.modified()).transpose()?.map(|time| time == mark);
+    let is_marked = path.try_exists()? && path.metadata()?.modified()? == mark;
     // Without a checkpoint, the job may start from any savepoint.
-    let is_new = is_marked == Some(false) || manifest.map_or(Ok(true), is_copy_with_times)?;
-    if !is_new && is_marked.is_some() {
+    if is_marked && !manifest.map_or(Ok(true), is_copy_with_times)? {
         return std::fs::read_to_string(path);
     }
-    let name = if is_new { super::random_name() } else { String::new() };
-    let mut file = File::create(path)?;
+    let (name, mut file) = (super::random_name(), File::create(path)?);
     file.write_all(name.as_bytes())?;
     // Where times cannot be set, every start has a new timeline.
     file.set_modified(mark).ok();
@@ -32,7 +32,10 @@ pub fn resume(folder: &Path, manifest: Option<&Path>) -> io::Result<String> {
 /// Only a copy was modified before it was created.
 fn is_copy_with_times(file: &Path) -> io::Result<bool> {
     let about = file.metadata()?;
-    Ok(about.created().is_ok_and(|created| about.modified().is_ok_and(|modified| modified < created)))
+    match about.created() {
+        Ok(created) => Ok(about.modified()? < created),
+        Err(_) => Ok(about.ctime() > about.mtime() + RENAMED_WITHIN_SECONDS),
+    }
 }
 
 #[cfg(test)]
@@ -45,9 +48,9 @@ mod tests {
         let manifest = folder.path().join("manifest");
         let resumed = || resume(folder.path(), Some(&manifest)).unwrap();
         File::create(&manifest).unwrap();
-        assert_eq!([resumed(), resumed()], ["", ""]);
+        let earlier = resumed();
         let first = resume(folder.path(), None).unwrap();
-        assert_eq!((resumed(), first.len()), (first.clone(), 32));
+        assert!(first != earlier && first == resumed());
         std::fs::write(folder.path().join(FILE), &first).unwrap();
         let second = resumed();
         assert!(second != first && second == resumed());

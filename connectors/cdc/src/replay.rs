@@ -51,7 +51,6 @@ pub(crate) struct Replay {
 impl Replay {
     pub fn new(tables: &[Table], task: &TaskContext, origin: &Origin) -> Self {
         let any = |has: fn(&Table) -> bool| tables.iter().any(has);
-
         Replay {
             job: any(|table| table.keeps_rows).then(|| origin.job(task)),
             is_written_at_once: any(|table| table.is_written_at_once),
