@@ -148,8 +148,9 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
         let Some(file) = &mut self.file else { return Err(no_file()) };
         file.current = None;
         if let Some(Query { sieve, applied_tests, .. }) = &mut file.query
-            && std::mem::replace(applied_tests, sieve.ready_tests()) != *applied_tests
+            && *applied_tests != sieve.ready_tests()
         {
+            *applied_tests = sieve.ready_tests();
             let kept = without_panic(|| Ok(sieve.blocks(&file.opened)))?;
             file.blocks.iter_mut().zip(&kept).for_each(|(place, is_kept)| place.is_wanted = is_kept);
         }

@@ -22,8 +22,8 @@ use flott_schema::{Context as _, Error, Result};
 use flott_types::pushdown::{Condition, Pushdown};
 use flott_types::{Column, Type, ZoneId};
 
-use crate::joins::Joins;
 use crate::lines::{Lines, Text};
+use crate::runtime_filters::RuntimeFilters;
 use crate::warehouse::TextFormat;
 
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
@@ -93,7 +93,7 @@ pub struct Decoding {
     pub hive_zone: Option<ZoneId>,
     /// On the positions of stored columns.
     pub conditions: Vec<Condition>,
-    pub joins: Joins,
+    pub runtime_filters: RuntimeFilters,
     /// A reader ends after so many rows.
     pub limit: Option<u64>,
 }
@@ -129,7 +129,7 @@ impl Decoding {
             on_bad_record: OnBadRecord::Fail,
             hive_zone: None,
             conditions: Vec::new(),
-            joins: Joins::default(),
+            runtime_filters: RuntimeFilters::default(),
             limit: None,
         }
     }
@@ -148,8 +148,9 @@ impl Decoding {
     pub fn files(&self, path: &Path, stored: &[Column]) -> AnyFiles {
         let (table, columns) = (self.table(stored), stored.to_vec());
         let read = stored.iter().map(|column| (column.ty != Type::Null).then(|| column.clone())).collect();
-        let sieve =
-            Arc::new(Sieve::new(self.conditions.clone(), read, from_file).joined(self.joins.stored.clone()));
+        let sieve = Arc::new(
+            Sieve::new(self.conditions.clone(), read, from_file).joined(self.runtime_filters.stored.clone()),
+        );
         match &self.kind {
             Kind::Lines(format) => {
                 ByKind::Lines(self.lines(path, Lines { format: (**format).clone(), columns }))
@@ -175,8 +176,9 @@ impl Decoding {
 
     pub fn reader(&self, stored: &[Column], ctx: &OperatorContext) -> Result<SplitReader> {
         // The rows of a later attempt may be kept for another attempt of the join, which could have other keys.
-        let joins = if ctx.task.attempt == 0 { self.joins.clone() } else { Joins::default() };
-        let decoding = Decoding { joins, ..self.clone() };
+        let runtime_filters =
+            if ctx.task.attempt == 0 { self.runtime_filters.clone() } else { RuntimeFilters::default() };
+        let decoding = Decoding { runtime_filters, ..self.clone() };
         let files = match decoding.files(Path::new(""), stored) {
             ByKind::Lines(files) => ByKind::Lines(files.reader(ctx)?),
             ByKind::Text(files) => ByKind::Text(files.reader(ctx)?),
@@ -190,7 +192,7 @@ impl Decoding {
             is_open: false,
             name: String::new(),
             constants: Vec::new(),
-            joins: decoding.joins,
+            runtime_filters: decoding.runtime_filters,
             left: self.limit.unwrap_or(u64::MAX),
         })
     }
@@ -212,7 +214,7 @@ pub struct SplitReader {
     pub is_open: bool,
     name: String,
     constants: Vec<(usize, ArrayRef)>,
-    joins: Joins,
+    runtime_filters: RuntimeFilters,
     /// The rows that the query may still need.
     left: u64,
 }
@@ -243,7 +245,7 @@ fn lines<D: LineDecoder<Record = ()>>(
 impl SplitReader {
     /// `constants` have one value each, and their positions in the table, in order.
     pub fn open(&mut self, split: FileSplit, constants: Vec<(usize, ArrayRef)>) -> Result<()> {
-        if self.joins.refuse(&constants) {
+        if self.runtime_filters.refuse(&constants) {
             return Ok(());
         }
         (self.name, self.constants, self.is_open) = (split.path.display().to_string(), constants, true);

@@ -25,8 +25,8 @@ use flott_types::{Column, ZoneId};
 use serde::{Deserialize, Serialize};
 
 use crate::decode::{Decoding, Kind, SplitReader, conditions_on, load};
-use crate::joins::Joins;
 use crate::partitions::{Partitions, constant};
+use crate::runtime_filters::RuntimeFilters;
 use crate::statistics::{TIME_MAX, estimate, list, of_partitions, placed};
 use crate::table::Table;
 use crate::target::Target;
@@ -51,7 +51,7 @@ pub struct Listed {
     follow: Follow,
     filter: Option<PartitionFilter>,
     conditions: Vec<Condition>,
-    joins: Joins,
+    runtime_filters: RuntimeFilters,
     limit: Option<u64>,
 }
 
@@ -70,7 +70,7 @@ impl Listed {
             partitions,
             filter: None,
             conditions: Vec::new(),
-            joins: Joins::default(),
+            runtime_filters: RuntimeFilters::default(),
             limit: None,
         })
     }
@@ -114,7 +114,7 @@ impl Listed {
             on_bad_record: self.on_bad_record.clone(),
             hive_zone: Some(zone),
             conditions: self.conditions.clone(),
-            joins: self.joins.clone(),
+            runtime_filters: self.runtime_filters.clone(),
             limit: self.limit,
             ..Decoding::new(kind)
         })
@@ -149,9 +149,9 @@ impl Scan for Listed {
         is_used.then(|| Box::new(Listed { conditions, limit, ..self.clone() }) as _)
     }
 
-    fn joined(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
+    fn with_runtime_filter(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
         Some(Box::new(Listed {
-            joins: self.joins.with(column, filter, &self.partitions.stored),
+            runtime_filters: self.runtime_filters.with(column, filter, &self.partitions.stored),
             ..self.clone()
         }))
     }

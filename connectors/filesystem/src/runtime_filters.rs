@@ -4,22 +4,22 @@ use arrow_array::ArrayRef;
 use flott_types::runtime_filter::RuntimeFilter;
 
 #[derive(Clone, Default)]
-pub struct Joins {
+pub struct RuntimeFilters {
     /// By position among the stored columns.
     pub stored: Vec<(usize, RuntimeFilter)>,
     /// By position in the table.
     partitions: Vec<(usize, RuntimeFilter)>,
 }
 
-impl Joins {
+impl RuntimeFilters {
     /// `stored` are the positions of the table's columns that files have.
     pub fn with(&self, column: usize, filter: &RuntimeFilter, stored: &[usize]) -> Self {
-        let mut joins = self.clone();
+        let mut runtime_filters = self.clone();
         match stored.iter().position(|at| *at == column) {
-            Some(at) => joins.stored.push((at, filter.clone())),
-            None => joins.partitions.push((column, filter.clone())),
+            Some(at) => runtime_filters.stored.push((at, filter.clone())),
+            None => runtime_filters.partitions.push((column, filter.clone())),
         }
-        joins
+        runtime_filters
     }
 
     /// Whether no row of a file with these constant columns has a partner.

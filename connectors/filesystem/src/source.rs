@@ -217,9 +217,9 @@ impl Scan for Reading {
         (is_used && self.is_rereadable()).then(|| Box::new(scan) as _)
     }
 
-    fn joined(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
+    fn with_runtime_filter(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
         let (mut scan, stored) = (self.clone(), &self.partitions.stored);
-        scan.decoding.joins = self.decoding.joins.with(column, filter, stored);
+        scan.decoding.runtime_filters = self.decoding.runtime_filters.with(column, filter, stored);
         let is_used = matches!(self.decoding.kind, Kind::Parquet | Kind::Orc) || !stored.contains(&column);
         is_used.then(|| Box::new(scan) as _)
     }

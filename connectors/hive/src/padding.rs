@@ -84,9 +84,9 @@ impl Scan for Trimmed<Box<dyn Scan>> {
         Some(self.1.clone().scan(self.0.pushed_down(&pushdown)?))
     }
 
-    fn joined(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
+    fn with_runtime_filter(&self, column: usize, filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
         let is_padded = self.1.0.contains(&column);
-        Some(self.1.clone().scan(self.0.joined(column, filter).filter(|_| !is_padded)?))
+        Some(self.1.clone().scan(self.0.with_runtime_filter(column, filter).filter(|_| !is_padded)?))
     }
 
     fn statistics(&self) -> Option<Statistics> {

@@ -162,7 +162,7 @@ pub trait Scan {
 
     /// A scan that may leave out the rows whose value in a column is no key of a join.
     #[doc(hidden)]
-    fn joined(&self, _column: usize, _filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
+    fn with_runtime_filter(&self, _column: usize, _filter: &RuntimeFilter) -> Option<Box<dyn Scan>> {
         None
     }
 

@@ -160,6 +160,7 @@ impl KeySet {
 
 #[derive(Debug, Default)]
 struct Shared {
+    collectors: usize,
     parts: BTreeMap<u32, Seen>,
     keys: Option<Arc<KeySet>>,
 }
@@ -180,11 +181,12 @@ impl RuntimeFilter {
 
     /// For a task that gets one of so many `parts` of the build side.
     pub fn collector(&self, part: u32, parts: u32) -> KeyCollector {
+        lock(&self.0).collectors += 1;
         KeyCollector { filter: self.clone(), part, parts, seen: Some(Seen::NONE) }
     }
 }
 
-/// Its keys are withdrawn when it is dropped, since another run may have others.
+/// The keys are withdrawn when the last one is dropped, since another run may have others.
 pub struct KeyCollector {
     filter: RuntimeFilter,
     part: u32,
@@ -215,7 +217,11 @@ impl KeyCollector {
 
 impl Drop for KeyCollector {
     fn drop(&mut self) {
-        *lock(&self.filter.0) = Shared::default();
+        let mut shared = lock(&self.filter.0);
+        shared.collectors -= 1;
+        if shared.collectors == 0 {
+            *shared = Shared::default();
+        }
     }
 }
 
@@ -274,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_are_known_from_the_last_part_until_a_task_ends() {
+    fn the_keys_are_known_from_the_last_part_until_all_tasks_end() {
         let filter = RuntimeFilter::default();
         let mut tasks = [0, 1].map(|part| filter.collector(part, 2));
         for (task, key) in tasks.iter_mut().zip([1, 3]) {
@@ -283,7 +289,10 @@ mod tests {
             task.end();
         }
         assert_eq!(Vec::from_iter(&filter.keys().unwrap().rows(&longs(1..4)).unwrap()), [true, false, true]);
-        drop(tasks);
+        let [idle, busy] = tasks;
+        drop(idle);
+        assert!(filter.keys().is_some());
+        drop(busy);
         assert!(filter.keys().is_none());
     }
 }

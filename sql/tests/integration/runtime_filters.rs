@@ -28,7 +28,7 @@ const QUERIES: [(usize, &str); 16] = [
         "SELECT COUNT(*) FROM (SELECT item FROM sales UNION ALL SELECT day_id FROM sales) JOIN days ON item = d WHERE d = 4",
     ),
     (
-        2,
+        1,
         "SELECT a.id, b.id FROM sales a LEFT JOIN sales b ON a.id = b.id AND b.shop = 2 JOIN days ON a.id = d * 3 WHERE kind = 1",
     ),
     (0, "SELECT COUNT(*), COUNT(d) FROM sales LEFT JOIN days ON item = d AND kind = 1"),

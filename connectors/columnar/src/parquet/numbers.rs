@@ -54,6 +54,16 @@ pub fn open(
     Some(open(pages, chunk, ty.clone()))
 }
 
+/// A bit for each level that is 1. The product gathers the lowest bits of eight bytes in its highest byte.
+#[inline(always)]
+fn bits_of(levels: &[i16; 64]) -> u64 {
+    let bytes: [u8; 64] = std::array::from_fn(|row| u8::from(levels[row] == 1));
+    let gathered = |at: usize| {
+        (u64::from_le_bytes(bytes.as_chunks().0[at]).wrapping_mul(0x0102_0408_1020_4080) >> 56) as u8
+    };
+    u64::from_le_bytes(std::array::from_fn(gathered))
+}
+
 struct Numbers<P: stored::DataType, T> {
     reader: ColumnReaderImpl<P>,
     ty: DataType,
@@ -95,7 +105,10 @@ impl<P: stored::DataType<T: Copy>, T: ArrowPrimitiveType<Native: From<P::T>>> Nu
     fn present(&mut self) -> Option<BooleanBuffer> {
         let levels = Some(&self.levels[..]).filter(|levels| self.values.len() < levels.len())?;
         self.values.push(P::T::default());
-        Some(BooleanBuffer::collect_bool(levels.len(), |row| levels[row] == 1))
+        let (whole, rest) = levels.as_chunks::<64>();
+        let last = std::array::from_fn(|row| rest.get(row).copied().unwrap_or(0));
+        let words = Vec::from_iter(whole.iter().chain([&last]).map(bits_of));
+        Some(BooleanBuffer::new(words.into(), 0, levels.len()))
     }
 
     fn all(&mut self, start: u64, len: usize) -> Option<PrimitiveArray<T>> {

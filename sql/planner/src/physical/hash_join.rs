@@ -30,7 +30,8 @@ impl HashJoin {
         at: usize,
         inputs: &[&ChangeStream],
         name: &str,
-        (senders, links): (&mut Senders, &[Link]),
+        senders: &mut Senders,
+        links: &[Link],
     ) -> Result<ChangeStream> {
         let (spec, names) =
             (self.spec.clone(), joined_names(plan.nodes[at].1.iter().map(|input| &plan.nodes[*input].0)));

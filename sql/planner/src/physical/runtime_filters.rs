@@ -18,7 +18,7 @@ pub struct Link {
     pub scans: Vec<(usize, usize)>,
 }
 
-/// Whether a row that is left out could have failed the job. That must not depend on when a filter is complete.
+/// Whether a row can fail them by more than an overflow. Such a failure should not depend on when a filter is complete.
 fn may_fail<'a>(exprs: impl IntoIterator<Item = &'a Expr>) -> bool {
     !exprs.into_iter().all(only_overflows)
 }
@@ -60,7 +60,7 @@ impl Plan {
             }
             Step::Scan(source) => {
                 let is_stored = column < source.info.columns.len() && source.scan.is_rereadable();
-                let is_used = is_stored && source.scan.joined(column, &link.filter).is_some();
+                let is_used = is_stored && source.scan.with_runtime_filter(column, &link.filter).is_some();
                 return link.scans.extend(is_used.then_some((at, column)));
             }
             Step::Calc { filter, project } if !may_fail(filter.iter().chain(project)) => {
@@ -78,12 +78,11 @@ impl Plan {
                 let (spec, width) = (&step.spec, step.spec.types[0].len());
                 let (side, own) =
                     spec.output[column].checked_sub(width).map_or((0, spec.output[column]), |own| (1, own));
-                // A partner has the same key, and matters only for the rows of its key.
-                let is_key = own < spec.keys() && spec.kind != JoinKind::NotIn;
-                let sides = [side].into_iter().chain(is_key.then_some(1 - side));
-                // Without its partners, a row of the other side would come out by itself.
-                let is_safe = spec.kind.alone(1 - side) != Some(false);
-                sides.filter(|_| is_safe).map(|side| (side, own)).collect()
+                // Without its partners, a row of the other side must not come out by itself.
+                let is_safe = |side: usize| spec.kind.alone(1 - side) != Some(false);
+                // Its partners have the same key.
+                let sides = [side].into_iter().chain((own < spec.keys()).then_some(1 - side));
+                sides.take_while(|side| is_safe(*side)).map(|side| (side, own)).collect()
             }
             _ => return,
         };

@@ -52,8 +52,10 @@ impl<'a> Scans<'a> {
         for link in links {
             for (at, column) in &link.scans {
                 let source = adapted.get(at).unwrap_or(sources[at]);
-                let joined =
-                    source.scan.joined(*column, &link.filter).map(|scan| (*at, source.with_scan(scan)));
+                let joined = source
+                    .scan
+                    .with_runtime_filter(*column, &link.filter)
+                    .map(|scan| (*at, source.with_scan(scan)));
                 adapted.extend(joined);
             }
         }
