@@ -76,7 +76,7 @@ fn measure(shape: &str, is_nested: bool, tail: &str) {
     let format = Format::new(&Declared::new(&table, &options, "format", &["json"], &all).unwrap()).unwrap();
     let (mut decoder, mut rows) = (format.decoder(columns.len()).unwrap(), Rows::new(&columns));
     let mut read = || {
-        input.iter().for_each(|message| drop(decoder.decode(message, &mut rows).unwrap()));
+        input.iter().for_each(|message| _ = decoder.decode(message, &mut rows).unwrap());
         rows.finish().unwrap().columns
     };
     let arrays: Vec<ArrayRef> = read();
