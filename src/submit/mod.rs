@@ -40,6 +40,7 @@ use crate::result::JobResult;
 
 pub use checkpoints::Checkpoints;
 pub use fetch::ResultReader;
+#[cfg(feature = "commands")]
 pub(crate) use watch::failure;
 
 /// The media type of a submission.
