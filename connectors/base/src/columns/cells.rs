@@ -14,6 +14,9 @@ use flott_connectors::names::Names;
 use flott_schema::{Error, Result};
 use flott_types::{Column, Type, text};
 
+/// A copy of a fixed size needs no call.
+pub(crate) const LABEL_BYTES: usize = 32;
+
 #[derive(Clone)]
 pub struct Cells {
     pub ty: Type,
@@ -21,8 +24,8 @@ pub struct Cells {
     pub children: Vec<Cells>,
     /// The names of a row's fields.
     pub names: Names,
-    /// Whether no name needs an escape in JSON.
-    pub(crate) has_plain_names: bool,
+    /// For each name [`LABEL_BYTES`], which begin with `"name":` if that fits and needs no escape.
+    pub(crate) labels: String,
     nulls: Option<NullBuffer>,
     data: Data,
     /// The second of the last timestamp written, and its text.
@@ -46,8 +49,15 @@ impl Cells {
         let children = columns.iter().zip(arrays).map(|(column, array)| Cells::new(&column.ty, array));
         let row = Cells::with(Type::Row(Vec::new()), Data::None, children.collect::<Result<_>>()?);
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b" _-.".contains(&byte);
-        let has_plain_names = columns.iter().all(|column| column.name.bytes().all(is_plain));
-        Ok(Cells { names: Names::new(columns.iter().map(|column| &*column.name)), has_plain_names, ..row })
+        let mut labels = String::with_capacity(columns.len() * LABEL_BYTES);
+        for Column { name, .. } in columns {
+            let end = labels.len() + LABEL_BYTES;
+            if name.len() + 3 <= LABEL_BYTES && name.bytes().all(is_plain) {
+                labels.extend(["\"", name, "\":"]);
+            }
+            labels.extend(std::iter::repeat_n(' ', end - labels.len()));
+        }
+        Ok(Cells { names: Names::new(columns.iter().map(|column| &*column.name)), labels, ..row })
     }
 
     fn with(ty: Type, data: Data, children: Vec<Cells>) -> Cells {
@@ -55,7 +65,7 @@ impl Cells {
             ty,
             children,
             names: Names::new([""; 0]),
-            has_plain_names: true,
+            labels: String::new(),
             nulls: None,
             data,
             second: (i64::MIN, String::new()),

@@ -10,6 +10,7 @@ use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
 pub use builder::{Builder, integer_range};
 pub use cells::Cells;
+pub(crate) use cells::LABEL_BYTES;
 use flott_connectors::OnBadRecord;
 use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
 use flott_schema::Result;

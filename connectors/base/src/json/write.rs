@@ -1,39 +1,58 @@
 //! Encodes rows as JSON, with Flink's bytes: Kafka partitions and compacts by the bytes of a key.
 
-use std::fmt::Write;
-
+use flott_schema::json::{needs_escape, plain_ascii_end};
 use flott_types::Type;
 
 use super::Json;
-use crate::columns::Cells;
+use crate::columns::{Cells, LABEL_BYTES};
 
 impl Json {
     pub fn encode(&self, cells: &mut Cells, row: usize, out: &mut String) {
+        self.any(cells, row, out)
+    }
+
+    /// The commonest types take no call.
+    #[inline(always)]
+    fn any(&self, cells: &mut Cells, row: usize, out: &mut String) {
         match cells.ty {
             _ if cells.is_null(row) => out.push_str("null"),
-            Type::Row(_) if cells.ty.is_variant() => out.push_str(cells.children[0].text(row)),
-            Type::Row(_) => {
-                out.push('{');
-                for (name, field) in cells.names.iter().zip(&mut cells.children) {
-                    if !(self.settings.omits_nulls && field.is_null(row)) {
-                        if cells.has_plain_names {
-                            out.push('"');
-                            out.push_str(name);
-                            out.push_str("\":");
-                        } else {
-                            self.string(name, out);
-                            out.push(':');
-                        }
-                        self.encode(field, row, out);
-                        out.push(',');
-                    }
-                }
-                close('}', out);
+            Type::String => self.string(cells.text(row), out),
+            Type::Int | Type::BigInt => out.push_str(itoa::Buffer::new().format(cells.word(row))),
+            Type::Row(_) if !cells.ty.is_variant() => self.object(cells, row, out),
+            _ => self.other(cells, row, out),
+        }
+    }
+
+    #[inline(never)]
+    fn object(&self, cells: &mut Cells, row: usize, out: &mut String) {
+        out.push('{');
+        for (at, (name, field)) in cells.names.iter().zip(&mut cells.children).enumerate() {
+            if self.settings.omits_nulls && field.is_null(row) {
+                continue;
             }
+            let label = &cells.labels[at * LABEL_BYTES..][..LABEL_BYTES];
+            if label.starts_with('"') {
+                let end = out.len() + name.len() + 3;
+                out.push_str(label);
+                out.truncate(end);
+            } else {
+                self.escaped(name, out);
+                out.push(':');
+            }
+            self.any(field, row, out);
+            out.push(',');
+        }
+        close('}', out);
+    }
+
+    #[inline(never)]
+    fn other(&self, cells: &mut Cells, row: usize, out: &mut String) {
+        match cells.ty {
+            Type::Row(_) => out.push_str(cells.children[0].text(row)),
             Type::Array(_) => {
                 out.push('[');
                 for at in cells.items(row) {
-                    self.encode(&mut cells.children[0], at, out);
+                    self.any(&mut cells.children[0], at, out);
                     out.push(',');
                 }
                 close(']', out);
@@ -43,17 +62,14 @@ impl Json {
                 for at in cells.items(row) {
                     self.quoted(&mut cells.children[0], at, out);
                     out.push(':');
-                    self.encode(&mut cells.children[1], at, out);
+                    self.any(&mut cells.children[1], at, out);
                     out.push(',');
                 }
                 close('}', out);
             }
-            Type::String
-            | Type::Bytes
-            | Type::Date
-            | Type::Time(_)
-            | Type::Timestamp(_)
-            | Type::TimestampLtz(_) => self.quoted(cells, row, out),
+            Type::Bytes | Type::Date | Type::Time(_) | Type::Timestamp(_) | Type::TimestampLtz(_) => {
+                self.quoted(cells, row, out)
+            }
             Type::Float | Type::Double if !cells.float(row).is_finite() => self.quoted(cells, row, out),
             _ => self.settings.numbers.write(cells, row, self.settings.separator, out),
         }
@@ -68,41 +84,62 @@ impl Json {
         out.push('"');
     }
 
+    #[inline(always)]
     fn string(&self, text: &str, out: &mut String) {
-        out.push('"');
-        // Without an early exit, the check is vectorised. Only characters of four bytes have one from 0xf0 on.
-        let is_special = |byte: u8| !(b' '..0xf0).contains(&byte) | (byte == b'"') | (byte == b'\\');
-        if text.bytes().fold(false, |found, byte| found | is_special(byte)) {
-            let mut rest = text;
-            while let Some((plain, other)) = rest.bytes().position(is_special).map(|at| rest.split_at(at)) {
-                let mut characters = other.chars();
-                out.push_str(plain);
-                characters.next().into_iter().for_each(|character| self.character(character, out));
-                rest = characters.as_str();
-            }
-            out.push_str(rest);
-        } else {
-            out.push_str(text);
+        if plain_ascii_end(text.as_bytes(), 0) < text.len() {
+            return self.escaped(text, out);
         }
+        out.push('"');
+        out.push_str(text);
+        out.push('"');
+    }
+
+    #[inline(never)]
+    fn escaped(&self, text: &str, out: &mut String) {
+        let (bytes, mut start, mut at) = (text.as_bytes(), 0, 0);
+        out.push('"');
+        loop {
+            at = plain_ascii_end(bytes, at);
+            // Only characters of four bytes have one from 0xf0 on. The others stay as they are.
+            at += bytes[at..].iter().take_while(|byte| (0x80..0xf0).contains(*byte)).count();
+            match bytes.get(at) {
+                None => break,
+                Some(byte) if byte.is_ascii() && !needs_escape(*byte) => continue,
+                Some(_) => out.push_str(&text[start..at]),
+            }
+            let Some(character) = text[at..].chars().next() else { break };
+            self.character(character, out);
+            at += character.len_utf8();
+            start = at;
+        }
+        out.push_str(&text[start..]);
         out.push('"');
     }
 
     #[inline]
     fn character(&self, character: char, out: &mut String) {
         match character {
-            '"' | '\\' => out.extend(['\\', character]),
+            '"' => out.push_str("\\\""),
+            '\\' => out.push_str("\\\\"),
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
             '\x08' if !self.settings.is_legacy => out.push_str("\\b"),
             '\x0c' if !self.settings.is_legacy => out.push_str("\\f"),
-            ' '..='\u{ffff}' => out.push(character),
             '\u{10000}'.. if self.settings.is_legacy => out.push(character),
-            _ => character.encode_utf16(&mut [0; 2]).iter().for_each(|unit| _ = write!(out, "\\u{unit:04X}")),
+            _ => {
+                for unit in character.encode_utf16(&mut [0; 2]) {
+                    let digit =
+                        |shift: u16| char::from(b"0123456789ABCDEF"[usize::from(*unit >> shift) & 15]);
+                    out.push_str("\\u");
+                    [12, 8, 4, 0].into_iter().for_each(|shift| out.push(digit(shift)));
+                }
+            }
         }
     }
 }
 
+#[inline]
 fn close(bracket: char, out: &mut String) {
     if out.ends_with(',') {
         out.pop();
