@@ -28,6 +28,8 @@ pub struct Ordered {
     low: Vec<i128>,
     /// The same for `high`, and then the maxima of each level.
     high: Vec<Vec<i128>>,
+    /// For each position, the greatest `high` before it in its group. May be empty.
+    reach: Vec<i128>,
 }
 
 fn numbers(column: &ArrayRef) -> impl Fn(usize) -> Option<i128> + use<> {
@@ -82,7 +84,14 @@ impl Ordered {
         for [start, end] in ranges {
             rows[*start as usize..*end as usize].sort_by_cached_key(|row| bounds(row)[first]);
         }
-        Some(Ordered::of_sorted(rows.iter().map(bounds)))
+        let mut own = Ordered::of_sorted(rows.iter().map(bounds));
+        if operands.iter().all(Option::is_some) {
+            own.reach = vec![NEVER; rows.len()];
+            for at in ranges.iter().flat_map(|[start, end]| *start as usize + 1..*end as usize) {
+                own.reach[at] = own.reach[at - 1].max(own.high[0][at - 1]);
+            }
+        }
+        Some(own)
     }
 
     /// Each range that will be searched is sorted by `low`.
@@ -92,7 +101,7 @@ impl Ordered {
         while let Some(level) = high.last().filter(|level| level.len() > 1) {
             high.push(level.chunks(1 << FANOUT_BITS).map(largest).collect());
         }
-        Ordered { low, high }
+        Ordered { low, high, reach: Vec::new() }
     }
 
     pub fn bounds(&self) -> impl Iterator<Item = [i128; 2]> {
@@ -100,14 +109,18 @@ impl Ordered {
     }
 
     pub fn bytes(&self) -> usize {
-        self.high.iter().chain([&self.low]).map(|values| size_of_val(&values[..])).sum()
+        self.high.iter().chain([&self.low, &self.reach]).map(|values| size_of_val(&values[..])).sum()
     }
 
-    /// The positions of a key's rows whose `low` fits.
+    /// The positions of a key's rows whose `low` fits. If none before the last reaches far enough, only that.
     pub fn narrowed(&self, [start, end]: [u32; 2], limits: Limits) -> Range<u32> {
         let fitting =
             |[most, _]: [i128; 2]| self.low[start as usize..end as usize].partition_point(|low| *low <= most);
-        start..start + limits.map_or(0, fitting) as u32
+        let end = start + limits.map_or(0, fitting) as u32;
+        let is_out_of_reach = |(reach, [_, least]): (&i128, [i128; 2])| *reach < least;
+        let is_single =
+            end > start && self.reach.get(end as usize - 1).zip(limits).is_some_and(is_out_of_reach);
+        if is_single { end - 1..end } else { start..end }
     }
 
     /// Takes the next position of `rest` whose `high` fits.

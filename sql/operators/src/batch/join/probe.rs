@@ -216,7 +216,8 @@ impl Probe {
         let [mut own, mut other] = Pairs::default();
         while let Some(&row) = self.found.rows.get(self.next.0).filter(|_| own.len() < self.pairs_max) {
             let (limits, group) = (self.limits[row as usize], ranges[self.found.ids[self.next.0] as usize]);
-            let mut rest = group[0] + self.next.1..ordered.narrowed(group, limits).end;
+            let mut rest = ordered.narrowed(group, limits);
+            rest.start = rest.start.max(group[0] + self.next.1);
             while own.len() < self.pairs_max
                 && let Some(at) = ordered.next(&mut rest, limits)
             {
