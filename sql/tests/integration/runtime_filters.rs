@@ -93,3 +93,30 @@ fn a_partition_without_a_partner_is_not_opened() {
     let off = Way { more: "SET 'table.optimizer.runtime-filter.enabled' = 'false';", ..ONE_TASK };
     assert!(off.table(&table, query).unwrap_err().contains("not a number"));
 }
+
+/// The second file has a sound footer, and damaged data.
+#[test]
+fn a_row_group_without_a_partner_is_not_decoded() {
+    let folder = tempdir().unwrap();
+    let table = format!(
+        "CREATE TABLE t (k INT, v BIGINT, part STRING) PARTITIONED BY (part)
+           WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'parquet');",
+        folder.path().display()
+    );
+    let fill = "
+        CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '100000000',
+          'fields.n.kind' = 'sequence', 'fields.n.start' = '0', 'fields.n.end' = '204999');
+        INSERT INTO t SELECT IF(n < 200000, 1, 5), MOD(n * n, 1000003), IF(n < 200000, 'a', 'b') FROM numbers;";
+    Way { tasks: 1, ..BATCH }.execute(&table, fill).unwrap().unwrap();
+    for file in fs::read_dir(folder.path().join("part=b")).unwrap() {
+        let path = file.unwrap().path();
+        let mut bytes = fs::read(&path).unwrap();
+        let half = bytes.len() / 2;
+        bytes[half.min(4)..half].fill(0xff);
+        fs::write(path, bytes).unwrap();
+    }
+    let query = "SELECT COUNT(v) FROM t JOIN (VALUES (1), (9)) AS keys (id) ON k = id";
+    assert_eq!(ONE_TASK.table(&table, query).unwrap()[1], "200000");
+    let off = Way { more: "SET 'table.optimizer.runtime-filter.enabled' = 'false';", ..ONE_TASK };
+    assert!(off.table(&table, query).unwrap_err().contains("part=b"));
+}
