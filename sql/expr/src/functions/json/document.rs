@@ -28,8 +28,14 @@ pub(super) struct Value<'a> {
     text: &'a str,
     nodes: &'a [Node],
     at: u32,
-    /// Whether any string of the document may have an escape.
-    has_escapes: bool,
+    escapes: Escapes,
+}
+
+/// Which strings of a document may have an escape.
+#[derive(Clone, Copy, Default)]
+struct Escapes {
+    in_keys: bool,
+    in_values: bool,
 }
 
 impl<'a> Value<'a> {
@@ -41,11 +47,14 @@ impl<'a> Value<'a> {
     }
 
     /// Where the text has a scalar, without the quotes of a string. `None` if it has to be unescaped.
-    #[inline]
+    #[inline(always)]
     pub fn plain_range(self) -> Option<Range<usize>> {
         let (node, quotes) = (self.nodes[self.at as usize], usize::from(self.kind() == b'"'));
         let range = node.start as usize + quotes..node.end as usize - quotes;
-        (!self.has_escapes || !self.text.as_bytes()[range.clone()].contains(&b'\\')).then_some(range)
+        (!self.escapes.in_values
+            || plain_ascii_end(self.text.as_bytes(), range.start) >= range.end
+            || !self.text.as_bytes()[range.clone()].contains(&b'\\'))
+        .then_some(range)
     }
 
     /// The first byte, which tells the kind.
@@ -59,8 +68,9 @@ impl<'a> Value<'a> {
     }
 
     /// Whether more than white space follows.
+    #[inline]
     pub fn is_followed(self) -> bool {
-        !self.text[self.nodes[self.at as usize].end as usize..].trim_ascii_start().is_empty()
+        !self.text.as_bytes()[self.nodes[self.at as usize].end as usize..].trim_ascii_start().is_empty()
     }
 
     /// The content of a string.
@@ -86,28 +96,23 @@ impl<'a> Value<'a> {
     }
 
     /// The last member of an object with this name.
-    #[inline]
+    #[inline(always)]
     pub fn member(self, name: &str) -> Option<Value<'a>> {
         let (mut at, end, mut found) = (self.at + 1, self.nodes[self.at as usize].next, None);
         while at < end {
-            let key = self.nodes[at as usize];
-            let written = &self.text.as_bytes()[key.start as usize + 1..key.end as usize - 1];
-            // Escapes only lengthen a name.
-            let is_same = match written.len().cmp(&name.len()) {
-                Ordering::Equal if !self.has_escapes => {
-                    written.first() == name.as_bytes().first() && written == name.as_bytes()
+            let [key, value] = *self.nodes[at as usize..].first_chunk()?;
+            let written = || &self.text.as_bytes()[key.start as usize + 1..key.end as usize - 1];
+            let is_same = match self.escapes.in_keys {
+                true => Value { at, ..self }.string() == name,
+                false => {
+                    (key.end - key.start) as usize == name.len() + 2
+                        && written().iter().zip(name.bytes()).all(|(one, other)| *one == other)
                 }
-                Ordering::Greater if !self.has_escapes => false,
-                Ordering::Less => false,
-                Ordering::Equal => written == name.as_bytes() && !written.contains(&b'\\'),
-                Ordering::Greater => written.contains(&b'\\') && Value { at, ..self }.string() == name,
             };
-            if is_same {
-                found = Some(Value { at: at + 1, ..self });
-            }
-            at = self.nodes[at as usize + 1].next;
+            found = if is_same { Some(at + 1) } else { found };
+            at = value.next;
         }
-        found
+        found.map(|at| Value { at, ..self })
     }
 
     pub fn position(self) -> u32 {
@@ -160,102 +165,101 @@ pub(super) fn unquote(raw: &str) -> Cow<'_, str> {
 #[derive(Default)]
 pub(super) struct Index {
     nodes: Vec<Node>,
-    open: Vec<u32>,
     /// Of the last document.
-    has_escapes: bool,
+    escapes: Escapes,
 }
 
 impl Index {
     /// The first value of a text. Like Flink, this ignores what follows it.
     pub fn read<'a>(&'a mut self, text: &'a str) -> Option<Value<'a>> {
         self.nodes.clear();
-        self.append(text.as_bytes()).map(|at| Value {
-            text,
-            nodes: &self.nodes,
-            at,
-            has_escapes: self.has_escapes,
-        })
+        self.append(text.as_bytes()).map(|at| Value { text, nodes: &self.nodes, at, escapes: self.escapes })
     }
 
+    #[inline(never)]
     fn append(&mut self, text: &[u8]) -> Option<u32> {
-        let root = self.nodes.len();
-        self.open.clear();
-        self.has_escapes = false;
-        if self.parse(text).is_none() {
-            self.nodes.truncate(root);
-            return None;
+        // A local vector stays in registers.
+        let (root, mut nodes) = (self.nodes.len(), std::mem::take(&mut self.nodes));
+        self.escapes = Escapes::default();
+        let parsed = parse(text, &mut nodes, &mut self.escapes);
+        nodes.truncate(parsed.map_or(root, |()| usize::MAX));
+        self.nodes = nodes;
+        parsed.map(|()| root as u32)
+    }
+}
+
+#[inline(always)]
+fn parse(text: &[u8], nodes: &mut Vec<Node>, escapes: &mut Escapes) -> Option<()> {
+    let leaf = |nodes: &mut Vec<Node>, start: usize, end: usize| {
+        nodes.push(Node { start: start as u32, end: end as u32, next: nodes.len() as u32 + 1 });
+        end
+    };
+    // While a collection is open, its node has the closing bracket and the position of the one around it.
+    let (mut at, mut depth, mut open, mut close) = (0, 0, 0, 0);
+    loop {
+        if close == b'}' {
+            (next(text, &mut at)? == b'"').then_some(())?;
+            at = leaf(nodes, at, string_end(text, at, &mut escapes.in_keys)?);
+            (next(text, &mut at)? == b':').then_some(())?;
+            at += 1;
         }
-        Some(root as u32)
-    }
-
-    #[inline]
-    fn leaf(&mut self, start: usize, end: usize) {
-        self.nodes.push(Node { start: start as u32, end: end as u32, next: self.nodes.len() as u32 + 1 });
-    }
-
-    fn parse(&mut self, text: &[u8]) -> Option<()> {
-        let (mut at, mut is_in_object) = (0, false);
-        loop {
-            if is_in_object {
-                (next(text, &mut at)? == b'"').then_some(())?;
-                let end = string_end(text, at, &mut self.has_escapes)?;
-                self.leaf(at, end);
-                at = end;
-                (next(text, &mut at)? == b':').then_some(())?;
-                at += 1;
+        let first = next(text, &mut at)?;
+        if matches!(first, b'{' | b'[') {
+            (depth < DEPTH_MAX).then_some(())?;
+            nodes.push(Node { start: at as u32, end: close.into(), next: open });
+            // Each closing bracket is two after its opening one.
+            (at, depth, open, close) = (at + 1, depth + 1, nodes.len() as u32 - 1, first + 2);
+            if next(text, &mut at)? != close {
+                continue;
             }
-            let first = next(text, &mut at)?;
-            if matches!(first, b'{' | b'[') {
-                (self.open.len() < DEPTH_MAX).then_some(())?;
-                self.open.push(self.nodes.len() as u32);
-                self.leaf(at, at);
-                (at, is_in_object) = (at + 1, first == b'{');
-                // Each closing bracket is two after its opening one.
-                if next(text, &mut at)? != first + 2 {
-                    continue;
-                }
+        } else {
+            let end = if first == b'"' {
+                string_end(text, at, &mut escapes.in_values)
             } else {
-                let end = if first == b'"' {
-                    string_end(text, at, &mut self.has_escapes)
-                } else {
-                    literal_end(text, at)
-                }?;
-                self.leaf(at, end);
-                at = end;
-                if self.open.is_empty() {
-                    return (first == b'"' || text.get(at).is_none_or(u8::is_ascii_whitespace)).then_some(());
-                }
+                literal_end(text, at)
+            }?;
+            at = leaf(nodes, at, end);
+            if depth == 0 {
+                return (first == b'"' || text.get(at).is_none_or(u8::is_ascii_whitespace)).then_some(());
             }
-            loop {
-                let byte = next(text, &mut at)?;
-                at += 1;
-                if byte == b',' {
-                    break;
-                }
-                (byte == if is_in_object { b'}' } else { b']' }).then_some(())?;
-                let (closed, count) = (self.open.pop()? as usize, self.nodes.len() as u32);
-                (self.nodes[closed].end, self.nodes[closed].next) = (at as u32, count);
-                let Some(outer) = self.open.last() else { return Some(()) };
-                is_in_object = text[self.nodes[*outer as usize].start as usize] == b'{';
+        }
+        loop {
+            let byte = next(text, &mut at)?;
+            at += 1;
+            if byte == b',' {
+                break;
+            }
+            (byte == close).then_some(())?;
+            let (count, closed) = (nodes.len() as u32, &mut nodes[open as usize]);
+            (depth, open, close) = (depth - 1, closed.next, closed.end as u8);
+            (closed.end, closed.next) = (at as u32, count);
+            if depth == 0 {
+                return Some(());
             }
         }
     }
 }
 
 /// Passes white space, and peeks.
-#[inline]
+#[inline(always)]
 fn next(text: &[u8], at: &mut usize) -> Option<u8> {
     loop {
         match *text.get(*at)? {
+            byte if byte > b' ' => return Some(byte),
             b' ' | b'\n' | b'\t' | b'\r' => *at += 1,
             byte => return Some(byte),
         }
     }
 }
 
-#[inline]
+#[inline(always)]
 fn string_end(text: &[u8], start: usize, has_escapes: &mut bool) -> Option<usize> {
-    let mut at = start + 1;
+    let at = plain_ascii_end(text, start + 1);
+    if text.get(at) == Some(&b'"') { Some(at + 1) } else { unusual_string_end(text, at, has_escapes) }
+}
+
+#[inline(never)]
+fn unusual_string_end(text: &[u8], mut at: usize, has_escapes: &mut bool) -> Option<usize> {
     loop {
         at = plain_ascii_end(text, at);
         match *text.get(at)? {
@@ -271,10 +275,18 @@ fn string_end(text: &[u8], start: usize, has_escapes: &mut bool) -> Option<usize
     }
 }
 
-#[inline]
+#[inline(always)]
 fn literal_end(text: &[u8], start: usize) -> Option<usize> {
     let digits = |from: usize| {
-        let count = text[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+        // The top bit of the first byte that is no digit, without a jump for each one before.
+        let others = text[from..].first_chunk().map_or(0, |word| {
+            let values = u64::from_le_bytes(*word) ^ 0x3030_3030_3030_3030;
+            (values.wrapping_add(0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
+        });
+        let count = match others {
+            0 => text[from..].iter().take_while(|byte| byte.is_ascii_digit()).count(),
+            _ => others.trailing_zeros() as usize / 8,
+        };
         (count > 0).then_some(from + count)
     };
     let mut at = match text[start..] {
@@ -302,8 +314,7 @@ const INVALID: u32 = u32::MAX - 1;
 struct Known {
     /// It also keeps another column from getting the same address.
     column: Option<Weak<dyn Array>>,
-    /// Each with whether its document has escapes.
-    roots: Vec<(u32, bool)>,
+    roots: Vec<(u32, Escapes)>,
     index: Index,
 }
 
@@ -324,26 +335,26 @@ impl<'a> Documents<'a> {
         if !known.column.as_ref().is_some_and(|last| std::ptr::addr_eq(last.as_ptr(), Arc::as_ptr(column))) {
             known.column = Some(Arc::downgrade(column));
             known.roots.clear();
-            known.roots.resize(column.len(), (UNREAD, false));
+            known.roots.resize(column.len(), (UNREAD, Escapes::default()));
             known.index.nodes.clear();
         }
         Documents { texts: column.as_string_view(), known }
     }
 
     /// `None` for invalid JSON.
-    #[inline]
+    #[inline(always)]
     pub fn get(&mut self, row: usize) -> Option<Value<'_>> {
         let (row, Known { roots, index, .. }) = (row.min(self.texts.len() - 1), &mut self.known);
         let text = self.texts.value(row);
         if roots[row].0 == UNREAD {
             if index.nodes.len() > NODES_MAX {
-                roots.fill((UNREAD, false));
+                roots.fill((UNREAD, Escapes::default()));
                 index.nodes.clear();
             }
-            roots[row] = (index.append(text.as_bytes()).unwrap_or(INVALID), index.has_escapes);
+            roots[row] = (index.append(text.as_bytes()).unwrap_or(INVALID), index.escapes);
         }
-        let (at, has_escapes) = roots[row];
-        (at != INVALID).then_some(Value { text, nodes: &index.nodes, at, has_escapes })
+        let (at, escapes) = roots[row];
+        (at != INVALID).then_some(Value { text, nodes: &index.nodes, at, escapes })
     }
 }
 

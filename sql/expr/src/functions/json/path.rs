@@ -150,6 +150,7 @@ fn read_brackets(rest: &mut &str, is_in_filter: bool) -> Option<Step> {
     Some(if let [only] = indices[..] { Step::Item(only) } else { Step::Items(indices) })
 }
 
+#[inline]
 fn item(array: Value<'_>, index: i32) -> Option<Value<'_>> {
     let at =
         if index < 0 { array.children().count().checked_add_signed(index as isize)? } else { index as usize };
@@ -157,13 +158,16 @@ fn item(array: Value<'_>, index: i32) -> Option<Value<'_>> {
 }
 
 /// Follows single names and indices.
-#[inline]
-pub(super) fn follow<'a>(steps: &[Step], start: Value<'a>) -> Option<Value<'a>> {
-    steps.iter().try_fold(start, |value, step| match (step, value.kind()) {
-        (Step::Member(name), b'{') => value.member(name),
-        (Step::Item(index), b'[') => item(value, *index),
-        _ => None,
-    })
+#[inline(always)]
+pub(super) fn follow<'a>(steps: &[Step], mut value: Value<'a>) -> Option<Value<'a>> {
+    for step in steps {
+        value = match (step, value.kind()) {
+            (Step::Member(name), b'{') => value.member(name)?,
+            (Step::Item(index), b'[') => item(value, *index)?,
+            _ => return None,
+        };
+    }
+    Some(value)
 }
 
 /// The values of an object's distinct keys, or the items of an array.
@@ -188,7 +192,7 @@ impl Path {
     }
 
     /// The value at a path that [is simple](Self::is_simple).
-    #[inline]
+    #[inline(always)]
     pub fn follow<'a>(&self, root: Value<'a>) -> Option<Value<'a>> {
         follow(&self.steps, root)
     }
