@@ -178,9 +178,22 @@ impl<const IS_LEGACY: bool> Readable<IS_LEGACY> {
                 *rest = rest.trim_start_matches([' ', '\t']);
             }
             let (slot, value) = match *step {
+                // Stripping any character would call `memcmp`.
+                Step::Text(one) if one.is_ascii() => {
+                    *rest = rest.get(1..).filter(|_| rest.as_bytes()[0] == one as u8)?;
+                    continue;
+                }
                 Step::Text(one) => {
                     *rest = rest.strip_prefix(one)?;
                     continue;
+                }
+                Step::Number { letter, count, least: ..=2, most: 2.., reserved: 0 }
+                    if let [tens @ b'0'..=b'9', ones @ b'0'..=b'9', after] =
+                        *rest.as_bytes().first_chunk().unwrap_or(&[0; 3])
+                        && !after.is_ascii_digit() =>
+                {
+                    *rest = &rest[2..];
+                    Self::number(letter, count, 2, i64::from((tens - b'0') * 10 + (ones - b'0')))?
                 }
                 Step::Number { letter, count, least, most, reserved } => {
                     let run = rest.bytes().take(most + reserved).take_while(u8::is_ascii_digit).count();
@@ -215,7 +228,7 @@ impl<const IS_LEGACY: bool> Readable<IS_LEGACY> {
         Some(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn number(letter: char, count: usize, digits: usize, value: i64) -> Option<(Slot, i64)> {
         let within = |low, high| (IS_LEGACY || (low..=high).contains(&value)).then_some(value);
         Some(match letter {
