@@ -1,10 +1,11 @@
-//! Flott's Avro, JSON, dynamic Protobuf and Parquet decoder beside the crates that could replace them. `docs/libraries.md`
-//! has the results.
+//! Flott's Avro, JSON, dynamic Protobuf, Parquet decoder and matcher of groups beside the crates that could replace them.
+//! `docs/libraries.md` has the results.
 //!
-//! `cargo bench -p flott-benches --features libraries --bench libraries -- [avro|json|manifests|protobuf|parquet|behaviour]`
+//! `cargo bench -p flott-benches --features libraries --bench libraries -- [avro|groups|json|manifests|protobuf|parquet|behaviour]`
 
 mod avro;
 mod behaviour;
+mod groups;
 mod json;
 mod manifests;
 mod measure;
@@ -16,8 +17,9 @@ mod scans;
 static ALLOCATOR: flott::MiMalloc = flott::MiMalloc;
 
 fn main() -> Result<(), String> {
-    let parts: [(&str, fn()); 6] = [
+    let parts: [(&str, fn()); 7] = [
         ("avro", avro::run),
+        ("groups", groups::run),
         ("json", json::run),
         ("manifests", manifests::run),
         ("protobuf", protobuf::run),

@@ -350,6 +350,7 @@ pub const ARROWS: &[(&str, &[&str])] = &[
             "flott-connector-base",
             "flott-connectors",
             "flott-dataflow",
+            "flott-expr",
             "flott-formats",
             "flott-protobuf",
             "flott-types",

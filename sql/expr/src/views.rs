@@ -42,7 +42,7 @@ pub(crate) unsafe fn strings(
 }
 
 /// The view of a part of `text`, whose own view is `view`.
-#[inline]
+#[inline(always)]
 fn part_view(view: u128, text: &str, part: Range<usize>) -> u128 {
     let bytes = text[part.clone()].as_bytes();
     let from = part.start.min(text.len().saturating_sub(16));
@@ -72,6 +72,12 @@ fn append(data: &mut String, write: impl FnOnce(&mut String) -> Cell<()>) -> Cel
     Ok(view)
 }
 
+/// Not if the first views point at one long string after another, as a decoder writes them.
+fn may_repeat(views: &[u128]) -> bool {
+    let follows = |pair: &[u128]| !is_inline(pair[0]) && !is_inline(pair[1]) && pair[0] >> 96 < pair[1] >> 96;
+    !views[..views.len().min(MEMO_SLOTS)].windows(2).all(follows)
+}
+
 impl Call<'_> {
     /// A costly function of one string column runs once for rows with the same view.
     fn views(
@@ -82,7 +88,7 @@ impl Call<'_> {
             self.is_costly && self.rows >= 16 && self.columns.iter().skip(1).all(|one| one.len() == 1);
         let keys =
             self.columns.first().and_then(|first| first.as_string_view_opt()).filter(|_| is_worthwhile);
-        let keys = keys.map_or(&[][..], |keys| keys.views());
+        let keys = keys.map(|keys| &**keys.views()).filter(|keys| may_repeat(keys)).unwrap_or_default();
         // No string has this view; it marks empty slots and null results.
         const NONE: u128 = u128::MAX;
         let mut memo = vec![(NONE, NONE); if keys.is_empty() { 0 } else { MEMO_SLOTS }];

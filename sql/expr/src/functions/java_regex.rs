@@ -1,6 +1,6 @@
 //! Java's regular expressions on Rust's engines.
 //!
-//! Only look-around, back references and possessive repeats use the backtracking engine.
+//! Only look-around, back references and possessive repeats use an engine that may take more than linear time.
 
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -8,7 +8,10 @@ use std::sync::LazyLock;
 use flott_schema::Error;
 use memchr::memmem::Finder;
 use regex::{CaptureLocations, Regex};
+use regex_syntax::hir::{Hir, HirKind};
 
+use super::backtracker::{Backtracker, Scratch};
+use super::search::{self, BLOCK_BYTES};
 use crate::Expr;
 use crate::kernel::Pattern;
 
@@ -20,6 +23,10 @@ pub(super) struct JavaRegex {
     linear: Option<Regex>,
     /// Beside a linear one, for texts that end in a line break, before which Java's `$` matches too.
     backtracking: Option<fancy_regex::Regex>,
+    /// Finds the groups of the linear one sooner, for most texts.
+    quick: Option<Backtracker>,
+    /// Set if it matches only this text.
+    literal: Option<Box<[u8]>>,
     pub key_value: Option<KeyValue>,
 }
 
@@ -29,6 +36,7 @@ pub(super) struct Groups {
     pub ranges: Vec<Option<Range<usize>>>,
     /// Valid for one pattern only.
     pub scratch: Option<CaptureLocations>,
+    quick: Scratch,
 }
 
 impl Pattern for JavaRegex {
@@ -49,7 +57,14 @@ impl Pattern for JavaRegex {
             .transpose()
             .map_err(|error| Error::user(error.to_string()))?;
         let key_value = linear.as_ref().and_then(|linear| KeyValue::of(text, linear.captures_len() - 1));
-        Ok(JavaRegex { linear, backtracking, key_value })
+        let hir = linear.as_ref().and_then(|_| regex_syntax::parse(&plain).ok());
+        let groups = linear.as_ref().map(Regex::captures_len).filter(|groups| *groups > 1);
+        let quick = hir.as_ref().zip(groups).and_then(|(hir, groups)| Backtracker::new(hir, groups));
+        let literal = match hir.map(Hir::into_kind) {
+            Some(HirKind::Literal(literal)) if backtracking.is_none() => Some(literal.0),
+            _ => None,
+        };
+        Ok(JavaRegex { linear, backtracking, quick, literal, key_value })
     }
 }
 
@@ -80,6 +95,20 @@ impl JavaRegex {
         }
     }
 
+    /// Whether there is a match, unless the quick matcher gives up. If the first likely start fails, the crate searches.
+    #[inline]
+    fn find_quickly(&self, linear: &Regex, text: &str, from: usize, scratch: &mut Scratch) -> Option<bool> {
+        let quick = self.quick.as_ref()?;
+        let skipped = quick.prefix().map_or(Some(0), |prefix| search::find(&text.as_bytes()[from..], prefix));
+        let Some(start) = skipped.map(|skipped| from + skipped) else { return Some(false) };
+        match quick.matches_at(text, start, scratch)? {
+            false if !quick.is_anchored => linear
+                .find_at(text, start)
+                .map_or(Some(false), |found| quick.matches_at(text, found.start(), scratch)),
+            is_found => Some(is_found),
+        }
+    }
+
     /// The first match at or after `from`.
     pub fn find(
         &self,
@@ -87,13 +116,26 @@ impl JavaRegex {
         from: usize,
         groups: Option<&mut Groups>,
     ) -> Result<Option<Range<usize>>, &'static str> {
+        let rest = &text.as_bytes()[from..];
+        if let (Some(literal), None) = (&self.literal, &groups)
+            && (literal.len() == 1 || rest.len() <= BLOCK_BYTES)
+        {
+            return Ok(search::find(rest, literal).map(|at| from + at..from + at + literal.len()));
+        }
         if let Some(linear) = self.linear_for(text) {
             let Some(groups) = groups else {
                 return Ok(linear.find_at(text, from).map(|found| found.range()));
             };
+            groups.ranges.clear();
+            if let Some(is_found) = self.find_quickly(linear, text, from, &mut groups.quick) {
+                if !is_found {
+                    return Ok(None);
+                }
+                groups.ranges.extend(groups.quick.groups());
+                return Ok(groups.ranges[0].clone());
+            }
             let scratch = groups.scratch.get_or_insert_with(|| linear.capture_locations());
             let found = linear.captures_read_at(scratch, text, from);
-            groups.ranges.clear();
             groups.ranges.extend((0..scratch.len()).map(|at| scratch.get(at).map(|(start, end)| start..end)));
             return Ok(found.map(|found| found.range()));
         }

@@ -12,10 +12,14 @@ use regex::Regex;
 use super::collections::{Strings, assemble, string_lists};
 use super::java_regex::{Groups, JavaRegex};
 use super::matches::Matches;
+use super::search::{BLOCK_BYTES, find};
 use super::{Function, function};
 use crate::Expr;
 use crate::kernel::{Call, Output, Pattern, Prepared};
 use crate::views::check_length;
+
+/// The keys of a longer map are hashed.
+const SEARCHED_KEYS_MAX: usize = 24;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     function("LIKE", "STRING, STRING, STRING? -> BOOLEAN", |call| {
@@ -143,7 +147,12 @@ impl Like {
                 };
                 rest.and_then(|rest| {
                     middle.iter().try_fold(rest.as_bytes(), |rest, part| {
-                        rest.get(part.find(rest)? + part.needle().len()..)
+                        let at = if rest.len() <= BLOCK_BYTES {
+                            find(rest, part.needle())
+                        } else {
+                            part.find(rest)
+                        };
+                        rest.get(at? + part.needle().len()..)
                     })
                 })
                 .is_some()
@@ -188,6 +197,11 @@ fn extract(call: &Call) -> Output {
     let (is_constant, mask) = (patterns.constant.is_some(), call.mask(0));
     let shared = patterns.constant.filter(|regex| regex.groups() > 2).zip(call.args[1].as_str());
     let mut matches = shared.and_then(|(regex, pattern)| Matches::of(&call.columns[0], pattern, regex));
+    if let (Some(matches), Some(group @ 1..)) = (&mut matches, call.args.get(2).and_then(Expr::as_i64))
+        && patterns.constant.is_some_and(|regex| regex.key_value.is_none())
+    {
+        return call.parts(|row, text| matches.group(row & mask, text, group as usize));
+    }
     call.parts(|row, text| {
         let (Some(regex), group) = (patterns.valid(row)?, group(row) as usize) else { return Ok(None) };
         if let Some(shortcut) = &regex.key_value
@@ -291,12 +305,17 @@ fn to_map(call: &Call) -> Output {
         let Separators([outer, inner]) = separators.ok_or("the separators are not constant")?;
         split(outer, text(row), &mut pairs)?;
         places.clear();
+        let is_short = pairs.len() <= SEARCHED_KEYS_MAX;
         entries.clear();
         for &pair in &pairs {
             let found = inner.find(pair, 0, None)?.filter(|found| found.end > 0);
             let (key, value) =
                 found.map_or((pair, None), |found| (&pair[..found.start], Some(&pair[found.end..])));
-            match *places.entry(key).or_insert(entries.len()) {
+            let place = match is_short {
+                true => entries.iter().position(|(other, _)| *other == key).unwrap_or(entries.len()),
+                false => *places.entry(key).or_insert(entries.len()),
+            };
+            match place {
                 new if new == entries.len() => entries.push((key, value)),
                 old => entries[old].1 = value,
             }

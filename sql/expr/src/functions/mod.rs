@@ -2,6 +2,7 @@
 
 mod absent;
 mod arithmetic;
+mod backtracker;
 mod bitmaps;
 pub(crate) mod cast;
 mod charsets;
@@ -19,6 +20,7 @@ mod matching;
 mod math;
 mod overflow;
 mod printf;
+mod search;
 mod strings;
 mod time_reading;
 mod time_text;

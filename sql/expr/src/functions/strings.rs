@@ -1,7 +1,6 @@
 //! String functions. Positions count characters from 1.
 
-use std::ops::Range;
-
+use super::search::{find, split, split_at_byte};
 use super::{Function, form, function};
 use crate::Expr;
 use crate::kernel::{Call, Output};
@@ -206,12 +205,19 @@ fn repeat(call: &Call) -> Output {
 fn replace(call: &Call) -> Output {
     let (text, old, new) = (call.text(0), call.text(1), call.text(2));
     call.texts(|row, out| {
-        let start = out.len();
-        for (count, part) in text(row).split(old(row)).enumerate() {
-            out.extend([if count > 0 { new(row) } else { "" }, part]);
-            check_length(out.len() - start)?;
+        let (start, text, new) = (out.len(), text(row), new(row));
+        let append = |(count, part): (usize, &str)| {
+            if count > 0 {
+                out.push_str(new);
+            }
+            out.push_str(part);
+            check_length(out.len() - start)
+        };
+        match old(row) {
+            "" => text.split("").enumerate().try_for_each(append),
+            old => split(text, old).map(|part| &text[part]).enumerate().try_for_each(append),
         }
-        Ok(Some(()))
+        .map(Some)
     })
 }
 
@@ -246,7 +252,9 @@ fn locate(call: &Call) -> Output {
     call.numbers(|row| {
         let (part, text) = (part(row), text(row));
         let start = if part.is_empty() { 0 } else { offset(text, from(row).saturating_sub(1)) };
-        Ok(Some(text[start..].find(part).map_or(0, |at| length(&text[..start + at]) + 1)))
+        Ok(Some(
+            find(&text.as_bytes()[start..], part.as_bytes()).map_or(0, |at| length(&text[..start + at]) + 1),
+        ))
     })
 }
 
@@ -295,7 +303,7 @@ fn split_index(call: &Call) -> Output {
         let part = match separator(row) {
             _ if text.is_empty() || index(row) < 0 => None,
             "" => text.split(char::is_whitespace).nth(index(row) as usize),
-            separator => text.split(separator).nth(index(row) as usize),
+            separator => return Ok(split(text, separator).nth(index(row) as usize)),
         };
         Ok(part.map(|part| {
             let start = part.as_ptr().addr() - text.as_ptr().addr();
@@ -324,43 +332,6 @@ fn fit(call: &Call) -> Output {
         out.extend(text(row).chars().chain(padding).take(length));
         Ok(Some(()))
     })
-}
-
-#[inline]
-fn split_at_byte(text: &[u8], byte: u8, index: usize) -> Option<Range<usize>> {
-    let (mut start, mut left) = (0, index);
-    for (at, block) in text.chunks(64).enumerate() {
-        let mut found = positions(block, byte);
-        while found != 0 {
-            let end = at * 64 + found.trailing_zeros() as usize;
-            if left == 0 {
-                return Some(start..end);
-            }
-            (start, left, found) = (end + 1, left - 1, found & (found - 1));
-        }
-    }
-    (left == 0 && !text.is_empty()).then_some(start..text.len())
-}
-
-/// A bit for each occurrence in up to 64 bytes. Separators lie too close together for a search each.
-#[inline]
-fn positions(block: &[u8], byte: u8) -> u64 {
-    #[cfg(target_arch = "x86_64")]
-    if block.len() >= 16 {
-        use std::arch::x86_64::{_mm_cmpeq_epi8, _mm_loadu_si128, _mm_movemask_epi8, _mm_set1_epi8};
-        return (0..4).fold(0, |found, quarter| {
-            let at = (quarter * 16).min(block.len() - 16);
-            // SAFETY: the 16 bytes from `at` are in the block, and every x86-64 has SSE2.
-            let bits = unsafe {
-                _mm_movemask_epi8(_mm_cmpeq_epi8(
-                    _mm_loadu_si128(block.as_ptr().add(at).cast()),
-                    _mm_set1_epi8(byte as i8),
-                ))
-            };
-            found | ((bits as u64) << at)
-        });
-    }
-    block.iter().rev().fold(0, |found, one| (found << 1) | u64::from(*one == byte))
 }
 
 /// Nexmark's function: counts the first byte of the second argument, and gives 0 for a null text.
