@@ -23,13 +23,6 @@ impl ColumnarOperator for Assign {
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let (grid, wall) = (self.grid, &self.shift.wall_clock());
         let times = wall.times(times(&batch.columns()[self.time])?);
-        if grid.size == grid.step && (1..=BATCH_ROWS).contains(&batch.len()) {
-            let mut bounds = Vec::with_capacity(batch.len());
-            for run in grid.ends_after(&times).chunk_by(|one, other| one == other) {
-                bounds.resize(bounds.len() + run.len(), wall.bounds(grid.start_of(run[0]), run[0]));
-            }
-            return out.push(with_bounds(&batch, &bounds)?);
-        }
         let mut windows = times.iter().zip(0u32..).flat_map(|(time, row)| {
             let ends = (grid.end_after(*time)..=grid.last_end(*time)).step_by(grid.step as usize);
             ends.map(move |end| (row, wall.bounds(grid.start_of(end), end)))
@@ -39,15 +32,12 @@ impl ColumnarOperator for Assign {
             if rows.is_empty() {
                 return Ok(());
             }
-            out.push(with_bounds(&batch.take(rows)?, &bounds)?)?;
+            let rows = batch.take(rows)?;
+            let column = |at: usize| -> ArrayRef {
+                Arc::new(TimestampMillisecondArray::from_iter_values(bounds.iter().map(|one| one[at])))
+            };
+            let columns = rows.columns().iter().cloned().chain((0..3).map(column)).collect();
+            out.push(ChangeBatch::new(rows.len(), columns)?.with_kinds(rows.kinds().clone())?)?;
         }
     }
-}
-
-fn with_bounds(rows: &ChangeBatch, bounds: &[[i64; 3]]) -> Result<ChangeBatch> {
-    let column = |at: usize| -> ArrayRef {
-        Arc::new(TimestampMillisecondArray::from_iter_values(bounds.iter().map(|one| one[at])))
-    };
-    let columns = rows.columns().iter().cloned().chain((0..3).map(column)).collect();
-    ChangeBatch::new(rows.len(), columns)?.with_kinds(rows.kinds().clone())
 }
