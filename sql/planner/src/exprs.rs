@@ -103,6 +103,13 @@ pub fn conjuncts(expr: &Expr) -> Vec<Expr> {
     }
 }
 
+pub fn disjuncts(expr: &Expr) -> Vec<Expr> {
+    match expr.as_call() {
+        Some(("OR", parts)) => parts.iter().flat_map(disjuncts).collect(),
+        _ => vec![expr.clone()],
+    }
+}
+
 pub fn all_of(conditions: &[Expr]) -> Option<Expr> {
     match conditions {
         [] | [_] => conditions.first().cloned(),

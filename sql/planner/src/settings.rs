@@ -112,6 +112,13 @@ pub struct PlannerSettings {
     /// Evaluates and stores all rows of a `RANK` that has a limit.
     #[serde(default = "in_older_plans")]
     pub has_former_ranks: bool,
+    /// Takes the conditions of joins and subqueries as they are written.
+    #[serde(default = "in_older_plans")]
+    pub has_former_conditions: bool,
+    /// Pairs all rows of a key in an as-of join by `ROW_NUMBER()`, under a `DISTINCT`, for `ARRAY_CONTAINS`, and for an
+    /// `OR` that is not one of equalities alone.
+    #[serde(default = "in_older_plans")]
+    pub has_former_pairs: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -161,6 +168,16 @@ impl PlannerSettings {
         !self.has_former_prefixes && !self.requires_on_conflict && self.orders_inequalities()
     }
 
+    pub(crate) fn simplifies_conditions(&self) -> bool {
+        !self.has_former_conditions && self.guards_changes() && self.has(Feature::Optimizer)
+    }
+
+    /// A pair that is never made could not become a dead letter.
+    pub(crate) fn avoids_pairs(&self) -> bool {
+        let is_on = !self.has_former_pairs && self.dead_letter_table.is_none();
+        is_on && self.expands_disjunctions() && self.has(Feature::Optimizer)
+    }
+
     pub(crate) fn limits_ranks(&self) -> bool {
         !self.has_former_ranks && self.has(Feature::Optimizer)
     }
@@ -197,6 +214,7 @@ impl PlannerSettings {
             has_former_changes,
             has_former_inequalities,
             has_former_ranks,
+            has_former_conditions,
             ..
         } = other;
         PlannerSettings {
@@ -208,8 +226,10 @@ impl PlannerSettings {
             has_former_changes,
             has_former_inequalities,
             has_former_ranks,
+            has_former_conditions,
             has_former_disjunctions: !other.expands_disjunctions(),
             has_former_prefixes: !other.accumulates_subqueries(),
+            has_former_pairs: !other.avoids_pairs(),
             ..self.clone()
         }
     }

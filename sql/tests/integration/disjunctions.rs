@@ -17,6 +17,11 @@ fn each_pair_and_each_row_without_one_comes_once() {
         "a.x = b.x OR a.y = b.y",
         "a.x = b.x AND a.s = b.s OR b.y = a.y AND a.x < b.x OR a.y IS NOT DISTINCT FROM b.x",
         "(a.x = b.y OR a.y = b.y) AND a.s <> b.s AND a.x < b.x",
+        "a.s = b.s AND (a.x = b.x OR a.y = b.y)",
+        "(a.x = b.x OR b.x IS NULL) AND (a.y = b.y OR a.y IS NULL)",
+        "a.y = COALESCE(b.y, a.y) AND a.x * b.x > 99",
+        "a.x IN (b.x, b.y + 1)",
+        "CASE WHEN a.s > '4' THEN a.x = b.x WHEN b.y = 1 THEN FALSE WHEN b.y < 6 THEN a.y = b.y END",
     ];
     let forms = [
         "SELECT * FROM t a JOIN u b ON ?",

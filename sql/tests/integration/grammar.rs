@@ -23,7 +23,7 @@ impl Grammar {
         ((word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb) >> 33) as usize % bound
     }
 
-    fn pick(&mut self, choices: &[&'static str]) -> &'static str {
+    pub fn pick(&mut self, choices: &[&'static str]) -> &'static str {
         choices[self.below(choices.len())]
     }
 

@@ -138,7 +138,7 @@ fn a_subquery_over_the_rows_up_to_a_value_is_one_pass() {
     ];
     same_as_without_rules(&in_batch_mode, "Over(", &[&BATCH]);
     let too_large = "SELECT (SELECT SUM(2000000000) FROM v WHERE k = a.k AND id < a.id) FROM t a";
-    assert!(BATCH.table(TABLES, too_large).unwrap_err().contains("the SUM of a subquery overflows INT"));
+    assert!(BATCH.table(TABLES, too_large).unwrap_err().contains("a SUM overflows INT"));
 }
 
 #[test]

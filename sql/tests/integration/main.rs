@@ -27,6 +27,7 @@ mod keys;
 mod lookups;
 mod ordered;
 mod over;
+mod pairs;
 mod patterns;
 mod plans;
 mod prefilters;

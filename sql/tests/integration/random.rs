@@ -10,8 +10,8 @@ use crate::harness::{
     BATCH, FOUR_TASKS, NO_RULES, STREAMING, TINY_BUDGET, check_all, in_each_way, same_rows,
 };
 
-fn seeds() -> Vec<u64> {
-    let text = std::env::var("FLOTT_SQL_SEEDS").unwrap_or_else(|_| "0..40".into());
+pub fn seeds(count: u64) -> Vec<u64> {
+    let text = std::env::var("FLOTT_SQL_SEEDS").unwrap_or_else(|_| format!("0..{count}"));
     let number = |text: &str| text.parse::<u64>().expect("FLOTT_SQL_SEEDS is a number or FIRST..END");
     match text.split_once("..") {
         Some((first, end)) => (number(first)..number(end)).collect(),
@@ -21,7 +21,7 @@ fn seeds() -> Vec<u64> {
 
 #[test]
 fn random_queries_agree_in_every_way() {
-    let (seeds, empty) = (seeds(), AtomicUsize::new(0));
+    let (seeds, empty) = (seeds(40), AtomicUsize::new(0));
     check_all("random queries", &seeds, |&seed| {
         let folder = tempfile::tempdir().unwrap();
         let mut grammar = Grammar(seed);

@@ -8,7 +8,7 @@ use flott_expr::Expr;
 
 use super::op::{Op, Semi, Windowing};
 use super::rel::Rel;
-pub use values::Values;
+pub use values::{Basis, Values};
 
 /// Products of many tables must stay finite.
 const ROWS_MAX: f64 = 1e30;

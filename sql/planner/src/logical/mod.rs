@@ -9,6 +9,7 @@ mod group;
 mod join;
 mod op;
 mod over;
+mod partial;
 mod pattern;
 mod rel;
 mod temporal;
@@ -22,5 +23,6 @@ pub use op::{
     Aggregate, Analytic, Apply, Dependent, Match, Op, Order, Origin, Over, Read, Semi, Sequence, StreamStep,
     Temporal, Test, Unnest, Variable, Watermarks, Window, Windowing,
 };
+pub use partial::narrowed_sum;
 pub use rel::{Field, Rel, Role};
 pub use temporal::Versions;

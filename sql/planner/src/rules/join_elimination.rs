@@ -3,34 +3,13 @@
 
 use flott_expr::Expr;
 
+use super::properties::is_unique;
 use super::reads;
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, is_exact};
+use crate::exprs::ExprExt;
 use crate::logical::{Joining, Op, Rel};
 
 pub const RULE: Rewrite = Rewrite::Tree(|rel| visit(rel, &vec![true; rel.width()]));
-
-/// Whether no two rows agree in these columns. A primary key is not enforced, so it proves nothing.
-fn is_unique(rel: &Rel, columns: &[usize]) -> bool {
-    let is_fixed = |at: usize| columns.contains(&at) && is_exact(&rel.fields[at].ty);
-    match &rel.op {
-        Op::Calc { project, .. } => {
-            let below: Vec<usize> = columns.iter().filter_map(|at| project[*at].as_column()).collect();
-            is_unique(&rel.inputs[0], &below)
-        }
-        Op::Group { keys, .. } => (0..keys.len()).all(is_fixed),
-        Op::Rank { partition, limit: Some(..=1), .. } => {
-            partition.iter().all(|key| key.as_column().is_some_and(is_fixed))
-        }
-        Op::SemiJoin { .. } => is_unique(&rel.inputs[0], columns),
-        Op::Over(_) => {
-            let below: Vec<usize> =
-                columns.iter().copied().filter(|at| *at < rel.inputs[0].width()).collect();
-            is_unique(&rel.inputs[0], &below)
-        }
-        _ => false,
-    }
-}
 
 fn only_appends(rel: &Rel) -> bool {
     match &rel.op {

@@ -62,7 +62,7 @@ pub(super) fn visit(rel: &mut Rel, read: &[bool]) {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::rules::testing::{batch, check, outline, stream};
+    use crate::rules::testing::{apply, batch, check, outline, stream};
 
     #[test]
     fn selective_joins_come_first_in_batch() {
@@ -129,7 +129,7 @@ mod tests {
         check(&[RULE], stream, &cases);
         for (query, _) in cases {
             let mut rel = batch(query);
-            RULE.apply("under test", &mut rel);
+            apply(RULE, &mut rel);
             assert!(!outline(&rel).contains("= TRY_") && !outline(&rel).contains("[TRY_"), "{query}");
         }
     }
@@ -144,7 +144,7 @@ mod tests {
                 [tables.collect::<Vec<_>>().join(", "), keys.collect::<Vec<_>>().join(" AND ")];
             for bind in [batch, stream] {
                 let mut rel = bind(&format!("SELECT t0.b3 FROM {tables} WHERE {keys}"));
-                RULE.apply("under test", &mut rel);
+                apply(RULE, &mut rel);
                 assert_eq!(outline(&rel).matches("join[").count(), count - 1);
             }
         }

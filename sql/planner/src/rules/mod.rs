@@ -1,14 +1,19 @@
 //! The optimizer. Each rule is one file, and `stages` lists them in order.
 
+mod aggregate_pushdown;
+mod array_join;
+mod as_of_join;
 pub(crate) mod decorrelation;
 mod false_filter_elimination;
 mod join_elimination;
 mod join_reordering;
+mod null_safe_equality;
 mod or_expansion;
 mod or_factoring;
 mod outer_join_simplification;
 mod outer_to_anti_join;
 mod predicate_pushdown;
+mod properties;
 mod reads;
 mod rewrite;
 mod semi_join_reduction;

@@ -1,74 +1,116 @@
-//! Splits a join whose only equalities are in an `OR` into a join for each branch, so that it does not test all pairs.
+//! Splits a join with equalities in an `OR` into a join for each branch, so that it does not test all pairs.
 //!
 //! `ON a OR b` is the union of `ON a` and of `ON b AND a IS NOT TRUE`.
 
+mod alternatives;
+
 use flott_expr::Expr;
+use flott_types::Type;
 
+use super::predicate_pushdown;
+use super::properties::{is_repeatable, may_multiply};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, conjuncts, is_safe, predicate};
-use crate::logical::{Joining, Op, Rel, Semi};
+use crate::exprs::{ExprExt, all_of, conjuncts, is_safe, predicate};
+use crate::logical::{Joining, Op, Rel, Semi, of_one_side};
+use crate::settings::PlannerSettings;
+use alternatives::{alternatives, is_not_true, with_lenient_keys};
 
-pub const RULE: Rewrite = Rewrite::Nodes(expand);
+pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| expand(rel, JOINS_MAX, settings));
 /// Prepares outer joins for [`RULE`]: each becomes an inner join, and an anti join for the rows to pad.
-pub const OUTER: Rewrite = Rewrite::Nodes(split_outer);
+pub const OUTER: Rewrite = Rewrite::Planned(split_outer);
 
 /// Each branch repeats both inputs.
 const BRANCHES_MAX: usize = 8;
 const REPEATED_NODES_MAX: usize = 48;
+/// In batch mode further conditions are split too, into so many joins in all.
+const JOINS_MAX: usize = 16;
 
-/// Whether each copy of it has the same rows.
-fn is_repeatable(rel: &Rel) -> bool {
-    let is_own_repeatable = match &rel.op {
-        Op::Scan(_) | Op::Values(_) | Op::Calc { .. } | Op::SemiJoin { .. } | Op::Union => true,
-        Op::Join { .. } => rel.is_regular_join(),
-        Op::Group { calls, .. } => calls.is_empty(),
-        _ => false,
+/// A branch: all conditions with it in the place of its `OR`, and the branch alone.
+type Branch = (Vec<Expr>, Expr);
+
+fn branches(rel: &Rel, on: &[Expr], most: usize, settings: &PlannerSettings) -> Option<Vec<Branch>> {
+    let on = &if settings.avoids_pairs() { on.iter().map(with_lenient_keys).collect() } else { on.to_vec() };
+    let has_key = |on: &[Expr]| !Joining::of(&rel.inputs, on).keys.is_empty();
+    let is_keyed = |branch: &Expr| has_key(&conjuncts(branch));
+    // Such a branch, like `rule.country IS NULL`, tests no pair that it does not pass.
+    let only_filters =
+        |branch: &Expr| conjuncts(branch).iter().all(|one| of_one_side(one, rel.inputs[0].width()).is_some());
+    let of_equalities = on.iter().enumerate().find_map(|(at, condition)| {
+        let ("OR", branches) = condition.as_call()? else { return None };
+        (branches.len() <= most && branches.iter().all(is_keyed) && !has_key(on))
+            .then(|| (at, branches.to_vec()))
+    });
+    let of_any_kind = || {
+        let found = on.iter().enumerate().find_map(|(at, condition)| {
+            let mut all = alternatives(condition, rel.inputs[0].width()).filter(|all| all.len() <= most)?;
+            // The negation of a filter is one too, so the later branches get fewer rows.
+            all.sort_by_key(is_keyed);
+            let fits = all.iter().any(is_keyed) && all.iter().all(|one| is_keyed(one) || only_filters(one));
+            fits.then_some((at, all))
+        });
+        found.filter(|_| settings.avoids_pairs() && may_multiply(&rel.inputs, on))
     };
-    is_own_repeatable && rel.inputs.iter().all(is_repeatable)
+    let (at, branches) = of_equalities.or_else(of_any_kind)?;
+    // A row that becomes a dead letter in one copy could pass in another, which reads fewer of its columns.
+    let may_copy =
+        |expr: &Expr| if settings.avoids_pairs() { expr.is_deterministic() } else { is_safe(expr) };
+    // A pair that an update moves to another branch could be added before it is retracted.
+    let is_allowed = rel.inputs.iter().all(|input| !input.updates)
+        && rel.nodes() <= REPEATED_NODES_MAX
+        && is_repeatable(rel, settings.avoids_pairs())
+        && is_safe(&on[at])
+        && !rel.has_expr(&|expr| !may_copy(expr));
+    let in_place = |branch: Expr| ([&on[..at], &conjuncts(&branch), &on[at + 1..]].concat(), branch);
+    is_allowed.then(|| branches.into_iter().map(in_place).collect())
 }
 
-/// For each branch of the join's `OR`: all conditions with that branch in its place, and the branch alone.
-fn branches(rel: &Rel, on: &[Expr]) -> Option<Vec<(Vec<Expr>, Expr)>> {
-    let has_key = |on: &[Expr]| !Joining::of(&rel.inputs, on).keys.is_empty();
-    let (at, branches) = on.iter().enumerate().find_map(|(at, condition)| {
-        let ("OR", branches) = condition.as_call()? else { return None };
-        let fits = branches.len() <= BRANCHES_MAX && branches.iter().all(|one| has_key(&conjuncts(one)));
-        fits.then_some((at, branches))
-    })?;
-    // A pair that an update moves to another branch could be added before it is retracted. A row that fails in one copy could
-    // pass in another, which reads fewer of its columns.
-    let is_allowed = !has_key(on)
-        && rel.inputs.iter().all(|input| !input.updates)
-        && rel.nodes() <= REPEATED_NODES_MAX
-        && is_repeatable(rel)
-        && !rel.has_expr(&|expr| !is_safe(expr));
-    let in_place = |branch: &Expr| ([&on[..at], &conjuncts(branch), &on[at + 1..]].concat(), branch.clone());
-    is_allowed.then(|| branches.iter().map(in_place).collect())
+/// An anti join would try all partners of a row that fails a condition of its own. As a key, that condition finds none.
+fn anti_join([left, right]: [Rel; 2], mut on: Vec<Expr>) -> Rel {
+    let is_own =
+        |one: &mut Expr| is_safe(one) && of_one_side(one, left.width()).is_some_and(|own| own.0 == 0);
+    let Some(own) = all_of(&Vec::from_iter(on.extract_if(.., is_own))) else {
+        return Rel::semi_join([left, right], Semi::Unmatched, on);
+    };
+    on.push(predicate("=", vec![own, Expr::column(left.width() + right.width(), Type::Boolean)]));
+    let columns = [right.columns(), vec![Expr::boolean(true)]].concat();
+    Rel::semi_join([left, right.project(columns)], Semi::Unmatched, on)
 }
 
 fn unite(rel: &mut Rel, parts: Vec<Rel>) {
     (rel.op, rel.inputs, rel.ttl_ms) = (Op::Union, parts, [None; 2]);
 }
 
-fn expand(rel: &mut Rel) {
+/// Makes at most `joins` joins of one.
+fn expand(rel: &mut Rel, joins: usize, settings: &PlannerSettings) {
     let (on, semi) = match &rel.op {
         Op::Join { outer: [false, false], on } => (on, None),
         Op::SemiJoin { kind: kind @ (Semi::Matched | Semi::Unmatched), on } => (on, Some(*kind)),
         _ => return,
     };
-    let Some(branches) = branches(rel, on) else { return };
+    let Some(branches) = branches(rel, on, joins.min(BRANCHES_MAX), settings) else { return };
+    // On a stream, each join stores its inputs.
+    let joins = if rel.is_batch { joins / branches.len() } else { 0 };
+    let finished = |mut join: Rel| {
+        if settings.avoids_pairs() {
+            predicate_pushdown::RULE.visit(&mut join, settings);
+            expand(&mut join, joins, settings);
+        }
+        join
+    };
     let (mut parts, mut earlier, mut unmatched) = (Vec::new(), Vec::new(), rel.inputs[0].clone());
     for (on, branch) in branches {
         if semi.is_none() {
             let on = [&earlier[..], &on].concat();
             let mut join = Rel { op: Op::Join { outer: [false; 2], on }, ..rel.clone() };
             join.keep_regular();
-            parts.push(join);
-            earlier.push(predicate("NOT", vec![predicate("IS TRUE", vec![branch])]));
+            parts.push(finished(join));
+            earlier.push(is_not_true(branch));
         } else {
             let inputs = [unmatched, rel.inputs[1].clone()];
-            parts.push(Rel::semi_join(inputs.clone(), Semi::Matched, on.clone()).at(rel.span));
-            unmatched = Rel::semi_join(inputs, Semi::Unmatched, on).at(rel.span);
+            if semi == Some(Semi::Matched) {
+                parts.push(finished(Rel::semi_join(inputs.clone(), Semi::Matched, on.clone()).at(rel.span)));
+            }
+            unmatched = finished(anti_join(inputs, on).at(rel.span));
         }
     }
     match semi {
@@ -77,9 +119,9 @@ fn expand(rel: &mut Rel) {
     }
 }
 
-fn split_outer(rel: &mut Rel) {
+fn split_outer(rel: &mut Rel, settings: &PlannerSettings) {
     let Op::Join { outer, on } = &rel.op else { return };
-    if *outer == [false; 2] || branches(rel, on).is_none() {
+    if *outer == [false; 2] || branches(rel, on, BRANCHES_MAX, settings).is_none() {
         return;
     }
     let mut parts = vec![Rel { op: Op::Join { outer: [false; 2], on: on.clone() }, ..rel.clone() }];
@@ -107,13 +149,17 @@ mod tests {
         let split = "((a join[a2 = b1] b), (a join[NOT (a2 = b1) IS TRUE AND a3 = b2] b))";
         let cases = [
             ("SELECT 1 FROM a JOIN b ON a2 = b1 OR a3 = b2", split),
-            ("SELECT 1 FROM a JOIN b ON a1 = b3 AND (a2 = b1 OR a3 = b2)", ""),
+            // `a1` is unique.
+            ("SELECT 1 FROM (SELECT DISTINCT a1 FROM a) JOIN b ON a1 = b3 AND (a1 = b1 OR a1 = b2)", ""),
+            (
+                "SELECT 1 FROM a JOIN b ON a2 = b1 OR b1 IS NULL",
+                "((a join b[b1 IS NULL]), (a join[a2 = b1] b[NOT (b1 IS NULL) IS TRUE]))",
+            ),
             ("SELECT 1 FROM a JOIN b ON a2 = b1 OR a3 < b2", ""),
             ("SELECT 1 FROM a JOIN b ON a2 = b1 OR a3 = 9 / b2", ""),
             ("SELECT 1 FROM a LEFT JOIN b ON a2 = b1 OR a3 = b2", ""),
             ("SELECT 1 FROM a JOIN (SELECT b1, MAX(b2) m FROM b GROUP BY b1) ON a2 = b1 OR a3 = m", ""),
-            ("SELECT q FROM a JOIN (SELECT *, 9 / b3 q FROM b) ON a2 = b1 OR a3 = b2", ""),
-            ("SELECT 1 FROM a JOIN b ON (a2 = b1 OR a3 = b2) AND a1 / b3 > 1", ""),
+            ("SELECT q FROM a JOIN (SELECT *, 9 / b3 q FROM b) ON a2 = b1 OR a3 = b2", split),
             ("SELECT u FROM a JOIN (SELECT *, UUID() u FROM b) ON a2 = b1 OR a3 = b2", ""),
         ];
         check(&[RULE], stream, &cases);

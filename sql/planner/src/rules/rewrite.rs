@@ -5,35 +5,38 @@ use flott_types::Type;
 
 use crate::exprs::ExprExt;
 use crate::logical::{Op, Rel};
+use crate::settings::PlannerSettings;
 
 #[derive(Clone, Copy)]
 pub enum Rewrite {
     /// Is called for each node, after its inputs.
     Nodes(fn(&mut Rel)),
+    /// The same, with the settings.
+    Planned(fn(&mut Rel, &PlannerSettings)),
     /// Is called for the root.
     Tree(fn(&mut Rel)),
 }
 
 impl Rewrite {
-    pub fn apply(self, name: &str, rel: &mut Rel) {
+    pub fn apply(self, name: &str, rel: &mut Rel, settings: &PlannerSettings) {
         let outline = |rel: &Rel| {
             (rel.updates, rel.fields.iter().map(|field| (field.ty.clone(), field.role)).collect::<Vec<_>>())
         };
         let before = cfg!(debug_assertions).then(|| outline(rel));
-        self.visit(rel);
+        self.visit(rel, settings);
         if let Some(before) = before {
             assert!(outline(rel) == before, "rule {name} changed the result's columns");
             assert!(is_typed(rel), "rule {name} left a column that its input does not have");
         }
     }
 
-    fn visit(self, rel: &mut Rel) {
+    pub fn visit(self, rel: &mut Rel, settings: &PlannerSettings) {
+        if !matches!(self, Rewrite::Tree(_)) {
+            rel.inputs.iter_mut().for_each(|input| self.visit(input, settings));
+        }
         match self {
-            Rewrite::Tree(rewrite) => rewrite(rel),
-            Rewrite::Nodes(rewrite) => {
-                rel.inputs.iter_mut().for_each(|input| self.visit(input));
-                rewrite(rel)
-            }
+            Rewrite::Tree(rewrite) | Rewrite::Nodes(rewrite) => rewrite(rel),
+            Rewrite::Planned(rewrite) => rewrite(rel, settings),
         }
     }
 }

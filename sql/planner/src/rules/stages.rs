@@ -8,8 +8,9 @@ use flott_schema::Result;
 
 use super::rewrite::Rewrite;
 use super::{
-    decorrelation, false_filter_elimination, join_elimination, join_reordering, or_expansion, or_factoring,
-    outer_join_simplification, outer_to_anti_join, predicate_pushdown, semi_join_reduction,
+    aggregate_pushdown, array_join, as_of_join, decorrelation, false_filter_elimination, join_elimination,
+    join_reordering, null_safe_equality, or_expansion, or_factoring, outer_join_simplification,
+    outer_to_anti_join, predicate_pushdown, semi_join_reduction,
 };
 use crate::former::Feature;
 use crate::logical::Rel;
@@ -24,9 +25,11 @@ enum Applies {
     /// It makes several joins of one.
     Expanding,
     ExpandingWithBatchOperators,
+    /// It changes how often an expression is computed, and which keys are unique.
+    AvoidingPairs,
 }
 
-const RULES: [(&str, Applies, Rewrite); 10] = [
+const RULES: [(&str, Applies, Rewrite); 13] = [
     ("or_factoring", Applies::Always, or_factoring::RULE),
     ("outer_join_simplification", Applies::Always, outer_join_simplification::RULE),
     ("predicate_pushdown", Applies::Always, predicate_pushdown::RULE),
@@ -34,15 +37,21 @@ const RULES: [(&str, Applies, Rewrite); 10] = [
     ("outer_to_anti_join", Applies::WithBatchOperators, outer_to_anti_join::RULE),
     ("join_elimination", Applies::InBatch, join_elimination::RULE),
     ("join_reordering", Applies::Always, join_reordering::RULE),
+    ("as_of_join", Applies::AvoidingPairs, as_of_join::RULE),
+    ("aggregate_pushdown", Applies::AvoidingPairs, aggregate_pushdown::RULE),
+    ("array_join", Applies::AvoidingPairs, array_join::RULE),
     ("or_expansion", Applies::ExpandingWithBatchOperators, or_expansion::OUTER),
     ("or_expansion", Applies::Expanding, or_expansion::RULE),
     ("semi_join_reduction", Applies::WithBatchOperators, semi_join_reduction::RULE),
 ];
 
 pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
+    if settings.simplifies_conditions() && !settings.without_rewrites {
+        null_safe_equality::RULE.apply("null_safe_equality", &mut rel, settings);
+    }
     let keeps_all = !settings.is_batch && settings.state_ttl.is_zero();
     if keeps_all && settings.accumulates_subqueries() && !settings.without_rewrites {
-        outer_to_anti_join::ON_STREAMS.apply("outer_to_anti_join", &mut rel);
+        outer_to_anti_join::ON_STREAMS.apply("outer_to_anti_join", &mut rel, settings);
     }
     let mut rel = decorrelation::remove(rel, settings)?;
     if !settings.has(Feature::Optimizer) || settings.without_rewrites {
@@ -53,13 +62,14 @@ pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
             Applies::Always => true,
             Applies::InBatch => settings.is_batch,
             Applies::WithBatchOperators => settings.uses_batch_operators(),
+            Applies::AvoidingPairs => settings.avoids_pairs(),
             Applies::Expanding => settings.expands_disjunctions(),
             Applies::ExpandingWithBatchOperators => {
                 settings.expands_disjunctions() && settings.uses_batch_operators()
             }
         };
         if is_on {
-            rewrite.apply(name, &mut rel);
+            rewrite.apply(name, &mut rel, settings);
         }
     }
     Ok(rel)

@@ -135,6 +135,10 @@ pub fn outline(rel: &Rel) -> String {
     }
 }
 
+pub fn apply(rule: Rewrite, rel: &mut Rel) {
+    rule.apply("under test", rel, &PlannerSettings { is_batch: rel.is_batch, ..PlannerSettings::default() });
+}
+
 /// Each case is a query and its outline after the rules. An empty one says that they change nothing.
 #[track_caller]
 pub fn check(rules: &[Rewrite], bind: fn(&str) -> Rel, cases: &[(&str, &str)]) {
@@ -142,7 +146,7 @@ pub fn check(rules: &[Rewrite], bind: fn(&str) -> Rel, cases: &[(&str, &str)]) {
     for (query, wanted) in cases {
         let mut rel = bind(query);
         let before = outline(&rel);
-        rules.iter().for_each(|rule| rule.apply("under test", &mut rel));
+        rules.iter().for_each(|rule| apply(*rule, &mut rel));
         let after = outline(&rel);
         if *wanted != if after == before { "" } else { &after } {
             report += &format!("\n{query}\n  before {before}\n  after  {after}\n  wanted {wanted}");

@@ -10,9 +10,9 @@ use flott_table::aggregate::Function;
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, Outer, Parameters, equal, is_outer_only, shifted};
-use super::value::{aggregate, has_one_row};
+use super::value::has_one_row;
 use crate::exprs::{ExprExt, intern};
-use crate::logical::{Joining, Op, Rel, Semi, Test, has_parameter};
+use crate::logical::{Aggregate, Joining, Op, Rel, Semi, Test, has_parameter};
 
 fn is_null(value: &Expr) -> Result<Expr> {
     Expr::call("IS NULL", vec![value.clone()])
@@ -132,7 +132,8 @@ impl Outer<'_> {
             "<" | "<=" => &[Function::Max],
             _ => &[Function::Min, Function::Max],
         };
-        let calls = extremes.iter().map(|function| aggregate(*function, Some(column.clone()))).collect();
+        let calls =
+            extremes.iter().map(|function| Aggregate::plain(*function, Some(column.clone()))).collect();
         // `MAX` would choose NaN, which passes only `<>`.
         let has_nan = name != "<>" && matches!(column.ty, Type::Float | Type::Double);
         let ordered = has_nan.then(|| equal("<=", column.clone(), column.clone()));
@@ -166,7 +167,7 @@ impl Outer<'_> {
 
     /// If any row of a key passes one inequality, its smallest or its largest does. Returns those with a column that is TRUE,
     /// and the conditions over them. They are updated, so they serve only a result that is.
-    fn extremes(&self, part: &Lifted, updates: bool) -> Result<Option<(Rel, Vec<Expr>)>> {
+    pub(super) fn extremes(&self, part: &Lifted, updates: bool) -> Result<Option<(Rel, Vec<Expr>)>> {
         // An extreme that has expired would forget the rows that have not.
         let is_allowed = updates && self.settings.orders_inequalities() && self.settings.state_ttl.is_zero();
         let Some(comparison) =
@@ -180,7 +181,8 @@ impl Outer<'_> {
             "<" | "<=" => &[Function::Min],
             _ => &[Function::Max],
         };
-        let calls = functions.iter().map(|function| aggregate(*function, Some(inner.clone()))).collect();
+        let calls =
+            functions.iter().map(|function| Aggregate::plain(*function, Some(inner.clone()))).collect();
         // `MAX` would choose NaN, which passes only `<>`.
         let has_nan = *name != "<>" && matches!(inner.ty, Type::Float | Type::Double);
         let rows = part
@@ -211,6 +213,7 @@ impl Outer<'_> {
             let marker = joined.column(joined.width() - 1);
             return Ok((joined, marker));
         }
+        part = self.of_inserts(&part)?.unwrap_or(part);
         let has_residual = part.conditions.iter().any(|one| self.is_residual(one));
         if has_residual && self.settings.uses_batch_operators() && self.span != Span::empty() {
             // Each outer value needs one partner, not all.

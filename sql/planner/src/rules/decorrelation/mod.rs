@@ -4,11 +4,16 @@
 //! Where they cannot move, `outer` joins the distinct outer values, as in Neumann and Kemper's "Unnesting Arbitrary
 //! Queries".
 
+mod band;
 mod exists;
+mod flags;
+mod inserts;
 mod lift;
 mod outer;
+mod paired;
 mod remove;
 mod running;
 mod value;
 
+pub use paired::{nearest_input, running_input};
 pub use remove::remove;

@@ -3,6 +3,7 @@
 use flott_schema::{Error, Result};
 use flott_syntax::{Span, located};
 
+use super::flags;
 use super::outer::Outer;
 use crate::exprs::columns;
 use crate::logical::{Dependent, Op, Rel};
@@ -39,12 +40,15 @@ fn without_subqueries(mut rel: Rel, settings: &PlannerSettings) -> Result<(Rel, 
         let span = rel.span;
         return Ok((limited(rel.over_others(inputs), span)?, base));
     };
-    let (subquery, left) = (inputs.remove(1), inputs.remove(0));
+    let (mut subquery, left, mut values) = (inputs.remove(1), inputs.remove(0), apply.values.clone());
+    if settings.simplifies_conditions() {
+        flags::extract(&mut subquery, apply.scope, &mut values);
+    }
     let base = base.unwrap_or_else(|| left.clone());
     // Taking the outer values from there keeps the subqueries of one `SELECT` from repeating each other.
     let is_in_base = columns(&apply.values).last().is_none_or(|last| *last < base.width());
     let rows = if is_in_base { &base } else { &left.clone() };
-    let outer = Outer { scope: apply.scope, values: &apply.values, rows, span: rel.span, settings };
+    let outer = Outer { scope: apply.scope, values: &values, rows, span: rel.span, settings };
     let kept = left.columns();
     let appended = |(joined, value): (Rel, _)| joined.project([kept, vec![value]].concat());
     let joined = match &apply.kind {

@@ -1,4 +1,5 @@
-//! Subqueries over the rows up to a value of the outer row: a running total, or the last price before a trade.
+//! Subqueries over the rows up to a value of the outer row: a running total, or the last price before a trade. In batch
+//! mode also aggregates over a `band` around that value.
 //!
 //! A join would give each outer row all those rows. Here the outer values are *probes*, which are sorted among the rows
 //! of their key. A window function then passes over both once.
@@ -9,25 +10,10 @@ use flott_table::over::{Extent, Pick};
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
-use crate::exprs::{ExprExt, cast_back, intern, is_exact, is_safe, predicate};
-use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role};
+use crate::exprs::{ExprExt, intern, is_exact, is_safe, predicate};
+use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, narrowed_sum};
 
 const WIDE: Type = Type::Decimal(38, 0);
-
-/// The result of a call in its own type.
-fn narrowed((result, call): (Expr, &Aggregate)) -> Option<Expr> {
-    if result.ty == call.ty {
-        return Some(result);
-    }
-    let narrow = cast_back(&result, &call.ty);
-    let fits = predicate(
-        "OR",
-        vec![predicate("IS NULL", vec![result]), predicate("IS NOT NULL", vec![narrow.clone()])],
-    );
-    let message = format!("the SUM of a subquery overflows {}; cast its argument to a wider type", call.ty);
-    let checked = Expr::call("$REQUIRE", vec![fits, Expr::string(&message)]).ok()?;
-    Expr::call("CASE", vec![checked, narrow, Expr::null(call.ty.clone())]).ok()
-}
 
 /// Rows and probes in one relation.
 struct Merged {
@@ -41,19 +27,18 @@ struct Merged {
 }
 
 impl Merged {
-    /// The probes, with the results of functions over the rows before them.
-    fn probes(self, calls: Vec<Analytic>) -> Lifted {
-        let (width, calls) = (self.rel.width(), calls.into_iter().map(|call| (Extent::RUNNING, call)));
+    /// The probes, with the results of functions over their frames.
+    fn probes(self, frame: Extent, calls: Vec<Analytic>) -> Lifted {
+        let (width, calls) = (self.rel.width(), calls.into_iter().map(|call| (frame, call)));
         let rel = self.rel.analyze(Over { calls: calls.collect(), ..self.over }).filter(vec![self.is_probe]);
         Lifted { columns: rel.columns().split_off(width), rel, conditions: self.conditions }
     }
 }
 
 impl Outer<'_> {
-    /// The comparison of a part below the operator `rel`, if its rows may be sorted by it.
-    fn prefix(&self, rel: &Rel, part: &Lifted) -> Option<Comparison> {
-        let comparison = self.only_comparison(&part.conditions)?;
-        let Comparison { keys, name, inner, outer, .. } = &comparison;
+    /// Whether the rows of a part below the operator `rel` may be sorted by a comparison.
+    fn may_sort(&self, rel: &Rel, part: &Lifted, comparison: &Comparison) -> bool {
+        let Comparison { keys, name, inner, outer, .. } = comparison;
         // On a stream, only a row near the end of the order is cheap.
         let is_time = part.rel.role_of(inner).is_row_time() && !part.rel.updates;
         let is_allowed = self.settings.accumulates_subqueries()
@@ -64,7 +49,11 @@ impl Outer<'_> {
         let is_plain = |one: &Expr| is_safe(one) && is_exact(&one.ty);
         let are_plain =
             keys.iter().flat_map(|key| [&key.inner, &key.outer]).chain([inner, outer]).all(is_plain);
-        (is_allowed && are_plain && *name != "<>" && inner.ty == outer.ty).then_some(comparison)
+        is_allowed && are_plain && *name != "<>" && inner.ty == outer.ty
+    }
+
+    fn prefix(&self, rel: &Rel, part: &Lifted) -> Option<Comparison> {
+        self.only_comparison(&part.conditions).filter(|comparison| self.may_sort(rel, part, comparison))
     }
 
     fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>) -> Merged {
@@ -105,8 +94,11 @@ impl Outer<'_> {
     /// The aggregates of `rel`, which has no keys, for each value of the parameters.
     pub fn running(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate]) -> Option<Lifted> {
         // A new row would change the results of all earlier rows, and not only those of the probes.
-        let comparison =
-            self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'))?;
+        let prefix = self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'));
+        let (comparison, frame) = prefix.map(|prefix| (prefix, Extent::RUNNING)).or_else(|| {
+            let band = self.band(&part.conditions).filter(|_| self.settings.uses_batch_operators());
+            band.filter(|(comparison, _)| self.may_sort(rel, part, comparison))
+        })?;
         let (mut values, mut wide) = (Vec::new(), Vec::new());
         for call in calls {
             use Function::{Avg, Count, Max, Min, Sum};
@@ -124,11 +116,17 @@ impl Outer<'_> {
             }
             wide.push(call);
         }
-        let merged = self.merged(part, &comparison, values);
+        let mut merged = self.merged(part, &comparison, values);
+        if frame != Extent::RUNNING {
+            merged.over.order.truncate(1);
+            merged.over.order[0].descending = false;
+        }
         wide.iter_mut().flat_map(Aggregate::exprs_mut).for_each(|expr| *expr = expr.inline(&merged.values));
         let Lifted { rel, columns, conditions } =
-            merged.probes(wide.into_iter().map(Analytic::Aggregate).collect());
-        let mut columns: Vec<Expr> = columns.into_iter().zip(calls).map(narrowed).collect::<Option<_>>()?;
+            merged.probes(frame, wide.into_iter().map(Analytic::Aggregate).collect());
+        let narrowed =
+            columns.into_iter().zip(calls).map(|(result, call)| narrowed_sum(result, &call.ty).ok());
+        let mut columns: Vec<Expr> = narrowed.collect::<Option<_>>()?;
         Some(Lifted { rel: computed(rel, &mut columns), columns, conditions })
     }
 
@@ -156,7 +154,8 @@ impl Outer<'_> {
         let is_row = read.last().cloned();
         let last =
             |value| Analytic::Value { pick: Pick::Last, value, filter: is_row.clone(), skips_nulls: false };
-        let Lifted { rel, mut columns, conditions } = merged.probes(read.into_iter().map(last).collect());
+        let Lifted { rel, mut columns, conditions } =
+            merged.probes(Extent::RUNNING, read.into_iter().map(last).collect());
         let rel = rel.filter(Vec::from_iter(columns.pop()));
         columns.push(Expr::bigint(1));
         Some(Lifted { rel: computed(rel, &mut columns), columns, conditions })

@@ -10,12 +10,6 @@ use super::outer::{Lifted, Outer, computed, shifted};
 use crate::exprs::{ExprExt, all_of};
 use crate::logical::{Aggregate, Op, Rel, Unnest};
 
-/// `COUNT(*)`, `MIN` or `MAX`.
-pub fn aggregate(function: Function, argument: Option<Expr>) -> Aggregate {
-    let ty = argument.as_ref().map_or(Type::BigInt, |argument| argument.ty.clone());
-    Aggregate { function, argument, is_distinct: false, filter: None, ty }
-}
-
 /// Whether it is the row of an aggregate without keys, which is always there.
 pub fn has_one_row(rel: &Rel) -> bool {
     match &rel.op {
@@ -52,8 +46,8 @@ impl Outer<'_> {
         if subquery.has_one_row_at_most() {
             return self.compared(left, subquery, column);
         }
-        let mut calls = vec![aggregate(Function::Count, None)];
-        calls.extend((!column.ty.is_nested()).then(|| aggregate(Function::Min, Some(column.clone()))));
+        let mut calls = vec![Aggregate::plain(Function::Count, None)];
+        calls.extend((!column.ty.is_nested()).then(|| Aggregate::plain(Function::Min, Some(column.clone()))));
         let counted = subquery.clone().group(Vec::new(), calls.clone());
         if calls.len() == 2 && !self.is_correlated(&counted) {
             let value = Expr::call("$SINGLE", counted.columns())?;

@@ -1,0 +1,311 @@
+//! Aggregates the inputs of a join, so that it pairs groups instead of rows. See Yan and Larson's "Eager Aggregation and
+//! Lazy Aggregation".
+//!
+//! An input is grouped by what is read of it, except by its own aggregates. Each group also counts its rows. That count
+//! weighs the sums and counts of the other input. On streams only a `DISTINCT` moves, since it makes no updates.
+
+use flott_expr::Expr;
+use flott_table::aggregate::Function;
+use flott_types::Type;
+
+use super::decorrelation::running_input;
+use super::properties::{join_below, may_multiply};
+use super::rewrite::Rewrite;
+use crate::exprs::{ExprExt, all_of, columns, intern, is_exact, is_safe, predicate, rejects_nulls};
+use crate::logical::{Aggregate, Joining, Op, Rel, of_one_side};
+use crate::settings::PlannerSettings;
+
+pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = push(rel, settings));
+
+/// Grouping pays if a group has so many rows, and the join keeps this share of them. A join that drops more could
+/// have filtered its scan.
+const GROUP_ROWS_MIN: f64 = 3.0;
+const JOINED_SHARE_MIN: f64 = 0.9;
+/// A smaller join is cheap as it is.
+const JOINED_ROWS_MIN: f64 = 1e5;
+
+/// A grouping whose expressions are over the join below it.
+struct Grouping<'a> {
+    rel: &'a Rel,
+    join: &'a Rel,
+    outer: [bool; 2],
+    on: &'a [Expr],
+    keys: Vec<Expr>,
+    /// The first steps of its calls.
+    parts: Vec<Aggregate>,
+    /// For each input, whether a group meets at most one of its groups. That one can then count distinct values.
+    meets_one: [bool; 2],
+}
+
+/// An aggregated input. Its columns are `keys`, then `calls`, of which the first counts the rows, except on streams.
+struct Reduced {
+    rel: Rel,
+    keys: Vec<Expr>,
+    calls: Vec<Aggregate>,
+}
+
+/// Why an input is aggregated, from the weakest reason up.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Gain {
+    /// A key may be hot on both sides, which no statistics tell. The value is minus its rows.
+    Guard(f64),
+    /// So many rows are saved.
+    Rows(f64),
+    /// A join within it gains.
+    Within,
+}
+
+impl Grouping<'_> {
+    fn width(&self) -> usize {
+        self.join.inputs[0].width()
+    }
+
+    /// The part over one input alone, if it can be computed there.
+    fn own(&self, part: &Aggregate, side: usize) -> Option<Aggregate> {
+        let is_own = |at: usize| usize::from(at >= self.width()) == side;
+        let exprs = || part.argument.iter().chain(&part.filter);
+        let read = columns(exprs());
+        let known = part.argument.iter().map(|value| predicate("IS NOT NULL", vec![value.clone()]));
+        let skips_padding = known.chain(part.filter.clone()).any(|test| rejects_nulls(&test, &is_own));
+        let fits = (!part.is_distinct || self.meets_one[side] && part.function == Function::Count)
+            && !read.is_empty()
+            && read.into_iter().all(is_own)
+            && exprs().all(is_safe)
+            && (skips_padding || !self.outer[1 - side]);
+        let mut own = fits.then(|| part.clone())?;
+        own.exprs_mut().for_each(|expr| *expr = expr.remap(|at| at - side * self.width()));
+        Some(own)
+    }
+
+    /// The key that stands for an expression of one input. Above an outer join, only a column is sure to be NULL when padded.
+    fn key(&self, expr: &Expr, side: usize, is_above: bool) -> Option<Expr> {
+        let may_compute = is_safe(expr) && is_exact(&expr.ty) && !(is_above && self.outer[1 - side]);
+        let own = (may_compute || expr.as_column().is_some()).then(|| of_one_side(expr, self.width()))?;
+        own.filter(|own| own.0 == side).map(|own| own.1)
+    }
+
+    fn add_keys<'e>(
+        &self,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+        (side, is_above): (usize, bool),
+        keys: &mut Vec<Expr>,
+    ) {
+        for expr in exprs {
+            match self.key(expr, side, is_above) {
+                Some(key) => _ = intern(keys, key),
+                None => self.add_keys(expr.children(), (side, is_above), keys),
+            }
+        }
+    }
+
+    /// The calls of an input, and the keys that the nodes above the join need of it.
+    fn needs(&self, side: usize) -> (Vec<Aggregate>, Vec<Expr>) {
+        let (mut calls, mut keys) =
+            (Vec::from_iter(self.rel.is_batch.then(|| Aggregate::plain(Function::Count, None))), Vec::new());
+        self.add_keys(&self.keys, (side, true), &mut keys);
+        for part in &self.parts {
+            match self.own(part, side) {
+                Some(own) => _ = intern(&mut calls, own),
+                None => self.add_keys(part.argument.iter().chain(&part.filter), (side, true), &mut keys),
+            }
+        }
+        (calls, keys)
+    }
+
+    /// Whether the keys above the join decide all keys of an input.
+    fn decides_keys(&self, side: usize) -> bool {
+        let mut keys = self.needs(side).1;
+        self.add_keys(self.on, (side, false), &mut keys);
+        let is_key = |own: &Expr, side: usize| self.keys.contains(&own.remap(|at| at + side * self.width()));
+        let joined_by = Joining::of(&self.join.inputs, self.on).keys;
+        // Rows without a partner would share the group of NULL.
+        let is_equal = |key: &Expr| {
+            !self.outer[side]
+                && joined_by
+                    .iter()
+                    .any(|one| one.sides[side] == *key && is_key(&one.sides[1 - side], 1 - side))
+        };
+        keys.iter().all(|key| is_key(key, side) || is_equal(key))
+    }
+
+    /// Also returns whether it has one row for each key of the join.
+    fn reduced(&self, side: usize, settings: &PlannerSettings) -> Option<(Gain, Reduced, bool)> {
+        let (input, (calls, mut keys)) = (&self.join.inputs[side], self.needs(side));
+        self.add_keys(self.on, (side, false), &mut keys);
+        if keys.is_empty() || keys.iter().any(|key| !is_exact(&key.ty) || key.ty == Type::Null) {
+            return None;
+        }
+        let joined_by = Joining::of(&self.join.inputs, self.on).keys;
+        let is_unique = keys.iter().all(|key| joined_by.iter().any(|one| one.sides[side] == *key));
+        if !input.is_batch {
+            // A grouping by windows would drop late rows.
+            let is_timed = input.window_in(&keys).is_some() || matches!(input.op, Op::Window(_));
+            let pays = is_unique && !is_timed && may_multiply(&self.join.inputs, self.on);
+            let rel = pays.then(|| input.clone().project(keys.clone()).key_set())?;
+            return Some((Gain::Guard(0.0), Reduced { rel, keys, calls }, true));
+        }
+        let mut rel = input.clone().group(keys.clone(), calls.clone()).at(self.rel.span);
+        let (rows, groups) = (input.rows(), rel.rows());
+        let gain = if push(&mut rel, settings).is_some() {
+            Gain::Within
+        } else if groups * GROUP_ROWS_MIN <= rows
+            && self.join.rows() >= JOINED_ROWS_MIN.max(JOINED_SHARE_MIN * rows)
+        {
+            Gain::Rows(rows - groups)
+        } else if is_unique && may_multiply(&self.join.inputs, self.on) {
+            Gain::Guard(-rows)
+        } else {
+            return None;
+        };
+        Some((gain, Reduced { rel, keys, calls }, is_unique))
+    }
+
+    /// The inputs to aggregate, and the new condition if one is aggregated for each row of the other.
+    fn choose(&self, settings: &PlannerSettings) -> Option<([Option<Reduced>; 2], Option<Vec<Expr>>)> {
+        let mut chosen = [None, None];
+        for side in [1, 0] {
+            if let (calls, keys) = self.needs(side)
+                && keys.is_empty()
+                && self.rel.is_batch
+                && let Some((rel, on)) = running_input(self.rel, self.join, side, &calls, settings)
+            {
+                chosen[side] = Some(Reduced { rel, keys, calls });
+                return Some((chosen, Some(on)));
+            }
+        }
+        let mut found = Vec::from_iter((0..2).filter_map(|side| Some((side, self.reduced(side, settings)?))));
+        if matches!(&found[..], [(_, first), (_, second)] if first.0 < second.0) {
+            found.reverse();
+        }
+        let mut is_enough = false;
+        for (side, (gain, reduced, is_unique)) in found {
+            if !is_enough || gain == Gain::Within {
+                (chosen[side], is_enough) = (Some(reduced), is_unique);
+            }
+        }
+        chosen.iter().any(Option::is_some).then_some((chosen, None))
+    }
+
+    /// The join of the chosen inputs, grouped by the keys, with the second step of each part.
+    fn over(&self, chosen: &[Option<Reduced>; 2], on: Option<Vec<Expr>>) -> Option<Rel> {
+        let inputs =
+            [0, 1].map(|side| chosen[side].as_ref().map_or(&self.join.inputs[side], |one| &one.rel).clone());
+        let width = inputs[0].width();
+        let column = |side: usize, at: usize| inputs[side].column(at).remap(|at| at + side * width);
+        let moved = |expr: &Expr, is_above: bool| {
+            expr.replace(&mut |part| {
+                (0..2).find_map(|side| {
+                    let key = self.key(part, side, is_above)?;
+                    let at = match &chosen[side] {
+                        Some(reduced) => reduced.keys.iter().position(|own| *own == key),
+                        None => key.as_column(),
+                    };
+                    Some(column(side, at?))
+                })
+            })
+        };
+        let weight = |side: usize| {
+            let count = column(side, chosen[side].as_ref()?.keys.len());
+            match self.outer[1 - side] {
+                true => Expr::call("COALESCE", vec![count, Expr::bigint(1)]).ok(),
+                false => Some(count),
+            }
+        };
+        let second_step = |part: &Aggregate| {
+            let computed = (0..2).find_map(|side| {
+                let (reduced, own) = (chosen[side].as_ref()?, self.own(part, side)?);
+                let at = reduced.keys.len() + reduced.calls.iter().position(|call| *call == own)?;
+                Some((side, column(side, at)))
+            });
+            let (own_side, mut call) = match computed {
+                Some((_, count)) if part.is_distinct => {
+                    return Some(Aggregate::plain(Function::Max, Some(count)));
+                }
+                Some((side, results)) => (Some(side), part.merging(results)),
+                None => {
+                    let mut call = part.clone();
+                    call.exprs_mut().for_each(|expr| *expr = moved(expr, true));
+                    (None, call)
+                }
+            };
+            for side in (0..2).filter(|side| own_side != Some(*side) && chosen[*side].is_some()) {
+                call = weighted(call, weight(side)?)?;
+            }
+            Some(call)
+        };
+        let calls = self.parts.iter().map(second_step).collect::<Option<_>>()?;
+        let keys = self.keys.iter().map(|key| moved(key, true)).collect();
+        let on = on.unwrap_or_else(|| self.on.iter().map(|one| moved(one, false)).collect());
+        let join = Rel::regular_join(inputs, self.outer, on).at(self.join.span);
+        Some(join.group(keys, calls).at(self.rel.span))
+    }
+}
+
+/// A call for which each row stands for `weight` rows.
+fn weighted(call: Aggregate, weight: Expr) -> Option<Aggregate> {
+    match (call.function, &call.argument) {
+        _ if call.ignores_copies() => Some(call),
+        (Function::Count, argument) => {
+            let known = argument.iter().map(|value| predicate("IS NOT NULL", vec![value.clone()]));
+            let filter = all_of(&Vec::from_iter(call.filter.iter().cloned().chain(known)));
+            Some(Aggregate { filter, ..call.merging(weight) })
+        }
+        (_, argument) => {
+            let product = Expr::call("*", vec![argument.clone()?, weight]).ok()?;
+            // A wide decimal could lose digits.
+            let is_whole = Function::Sum.result(&product.ty)? == call.ty;
+            is_whole.then_some(Aggregate { argument: Some(product), ..call })
+        }
+    }
+}
+
+fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
+    let Op::Group { keys, calls } = &rel.op else { return None };
+    let keeps_all = settings.state_ttl.is_zero() && rel.ttl_ms == [None; 2];
+    (settings.uses_batch_operators() || !rel.is_batch && calls.is_empty() && keeps_all).then_some(())?;
+    let (mut keys, mut calls) = (keys.clone(), calls.clone());
+    let exprs = keys.iter_mut().chain(calls.iter_mut().flat_map(Aggregate::exprs_mut));
+    let join = join_below(rel, &mut Vec::from_iter(exprs))?;
+    let Op::Join { outer, on } = &join.op else { return None };
+    (join.ttl_ms == [None; 2]).then_some(())?;
+    let (mut parts, mut places) = (Vec::new(), Vec::new());
+    for call in &calls {
+        let own = if call.is_distinct { vec![call.clone()] } else { call.parts()? };
+        places.push(Vec::from_iter(own.into_iter().map(|part| keys.len() + intern(&mut parts, part))));
+    }
+    let mut grouping = Grouping { rel, join, outer: *outer, on, keys, parts, meets_one: [true; 2] };
+    grouping.meets_one = [0, 1].map(|side| grouping.decides_keys(side));
+    let (chosen, on) = grouping.choose(settings)?;
+    let merged = grouping.over(&chosen, on)?;
+    let mut project = merged.columns()[..grouping.keys.len()].to_vec();
+    for (call, places) in calls.iter().zip(places) {
+        project.push(call.combined(&Vec::from_iter(places.iter().map(|at| merged.column(*at)))).ok()?);
+    }
+    rel.replace_by(merged, project);
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::rules::testing::{batch, check};
+
+    #[test]
+    fn an_input_with_few_groups_is_aggregated_first() {
+        let first = "group((group(a) join[a2 = b1] b))";
+        let cases = [
+            ("SELECT b2, SUM(a3), COUNT(*) FROM a JOIN b ON a2 = b1 GROUP BY b2", first),
+            ("SELECT b2, AVG(b3), MAX(a1) FROM a JOIN b ON a2 = b1 GROUP BY b2", first),
+            ("SELECT DISTINCT b2 FROM a JOIN b ON a2 = b1", first),
+            // The join drops most rows.
+            ("SELECT b2, SUM(a3) FROM a JOIN b ON a2 = b1 WHERE b3 = 1 GROUP BY b2", ""),
+            // Each row is a group.
+            ("SELECT a1, SUM(b3) FROM a JOIN b ON a2 = b1 GROUP BY a1", ""),
+            // The join may remove the zeros.
+            ("SELECT b2, SUM(9 / a1) FROM a JOIN b ON a2 = b1 GROUP BY b2", ""),
+            ("SELECT b2, LISTAGG(CAST(b3 AS STRING)) FROM a JOIN b ON a2 = b1 GROUP BY b2", ""),
+            ("SELECT b2, SUM(RAND()) FROM a JOIN b ON a2 = b1 GROUP BY b2", ""),
+        ];
+        check(&[RULE], batch, &cases);
+    }
+}

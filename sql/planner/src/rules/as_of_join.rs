@@ -1,0 +1,70 @@
+//! Finds the nearest row without pairing all earlier ones, where a query numbers the pairs of a join and keeps the first.
+//!
+//! A partition's first pair is also the first of its own row. So each row needs only its nearest partner.
+
+use super::decorrelation::nearest_input;
+use super::properties::join_below;
+use super::rewrite::Rewrite;
+use crate::exprs::{ExprExt, columns};
+use crate::logical::{Op, Order, Rel, of_one_side};
+use crate::settings::PlannerSettings;
+
+pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
+
+fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
+    let Op::Rank { partition, order, limit: Some(1) } = &rel.op else { return None };
+    let (mut partition, mut order) = (partition.clone(), order.clone());
+    let exprs = partition.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr));
+    let join = join_below(rel, &mut Vec::from_iter(exprs))?;
+    let Op::Join { outer, .. } = join.op else { return None };
+    let width = join.inputs[0].width();
+    let (side, _) = of_one_side(&order.first()?.expr, width)?;
+    if columns(&partition).iter().any(|at| usize::from(*at >= width) == side) {
+        return None;
+    }
+    let own = |key: &Order| {
+        let (_, expr) = of_one_side(&key.expr, width).filter(|own| own.0 == side)?;
+        Some(Order { expr, ..*key })
+    };
+    let order = order.iter().map(own).collect::<Option<Vec<_>>>()?;
+    let (nearest, on) = nearest_input(rel, join, side, &order, settings)?;
+    let mut inputs = [0, 1].map(|side| join.inputs[side].clone());
+    inputs[side] = nearest;
+    let shift = inputs[0].width() - width;
+    let moved = |at: usize| if at < width { at } else { at + shift };
+    let project = join.columns().iter().map(|column| column.remap(moved)).collect();
+    let joined = Rel::regular_join(inputs, outer, on).at(join.span);
+    // On a stream, a nearer row now replaces a pair.
+    let mut below = &mut rel.inputs[0];
+    while matches!(below.op, Op::Calc { .. }) {
+        below.updates |= joined.updates;
+        below = &mut below.inputs[0];
+    }
+    below.updates |= joined.updates;
+    below.replace_by(joined, project);
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::rules::testing::{batch, check, stream};
+
+    #[test]
+    fn only_the_first_pair_of_one_side_s_rows_is_an_as_of_join() {
+        let query = |over: &str, limit: usize| {
+            format!(
+                "SELECT * FROM (SELECT a1, d1, ROW_NUMBER() OVER ({over}) n FROM a JOIN d ON a2 = d2 AND dt <= `at`) WHERE n <= {limit}"
+            )
+        };
+        for bind in [batch, stream] {
+            let cases = [
+                query("PARTITION BY a1 ORDER BY dt DESC", 2),
+                query("PARTITION BY a1 ORDER BY dt", 1),
+                query("PARTITION BY a1, d3 ORDER BY dt DESC", 1),
+                query("PARTITION BY a1 ORDER BY dt DESC, a3 - d3", 1),
+            ];
+            check(&[RULE], bind, &cases.each_ref().map(|query| (&**query, "")));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! What several rules ask about a relation.
+
+use flott_expr::Expr;
+
+use crate::exprs::{ExprExt, is_exact, widened_column};
+use crate::logical::estimate::Basis;
+use crate::logical::{Joining, Op, Rel};
+
+/// With fewer rows on one side, testing all pairs costs less than the operators that would avoid it.
+const PAIRED_ROWS_MAX: f64 = 100.0;
+
+/// Whether no two rows agree in these columns. A primary key is not enforced, so it proves nothing.
+pub fn is_unique(rel: &Rel, columns: &[usize]) -> bool {
+    let is_fixed = |at: usize| columns.contains(&at) && is_exact(&rel.fields[at].ty);
+    match &rel.op {
+        Op::Calc { project, .. } => {
+            let below: Vec<usize> = columns.iter().filter_map(|at| project[*at].as_column()).collect();
+            is_unique(&rel.inputs[0], &below)
+        }
+        Op::Group { keys, .. } => (0..keys.len()).all(is_fixed),
+        Op::Rank { partition, limit: Some(..=1), .. } => {
+            partition.iter().all(|key| key.as_column().is_some_and(is_fixed))
+        }
+        Op::SemiJoin { .. } => is_unique(&rel.inputs[0], columns),
+        Op::Over(_) => {
+            let below: Vec<usize> =
+                columns.iter().copied().filter(|at| *at < rel.inputs[0].width()).collect();
+            is_unique(&rel.inputs[0], &below)
+        }
+        _ => false,
+    }
+}
+
+/// The same by primary keys and statistics too. Only a cost may depend on it.
+pub fn seems_unique(rel: &Rel, keys: &[Expr]) -> bool {
+    let columns = Vec::from_iter(keys.iter().filter_map(|key| widened_column(key)?.as_column()));
+    let estimate = rel.estimate();
+    let is_key = |at: &usize| {
+        let values = &estimate.columns[*at];
+        values.basis == Basis::Count && values.domain >= values.table_rows.max(estimate.rows)
+    };
+    columns.iter().any(is_key) || is_unique(rel, &columns)
+}
+
+/// Whether one key of a join may have many rows on both sides.
+pub fn may_multiply(inputs: &[Rel], on: &[Expr]) -> bool {
+    let keys = Joining::of(inputs, on).keys;
+    inputs.iter().enumerate().all(|(side, input)| {
+        let own = Vec::from_iter(keys.iter().map(|key| key.sides[side].clone()));
+        input.rows() > PAIRED_ROWS_MAX && !seems_unique(input, &own)
+    })
+}
+
+/// Whether each copy of it has the same rows, if its expressions are deterministic. A sum of floats depends on their order.
+pub fn is_repeatable(rel: &Rel, with_aggregates: bool) -> bool {
+    let is_own_repeatable = match &rel.op {
+        Op::Scan(_) | Op::Values(_) | Op::Calc { .. } | Op::SemiJoin { .. } | Op::Union => true,
+        Op::Join { .. } => rel.is_regular_join(),
+        Op::Group { calls, .. } => {
+            calls.iter().all(|call| with_aggregates && call.function.is_basic() && is_exact(&call.ty))
+        }
+        _ => false,
+    };
+    is_own_repeatable && rel.inputs.iter().all(|input| is_repeatable(input, with_aggregates))
+}
+
+/// The join under a node's projections. The node's expressions are restated over that join.
+pub fn join_below<'a>(rel: &'a Rel, exprs: &mut [&mut Expr]) -> Option<&'a Rel> {
+    let input = &rel.inputs[0];
+    match &input.op {
+        Op::Calc { filter, project } if filter.is_empty() => {
+            for expr in exprs.iter_mut() {
+                **expr = expr.can_inline(project).then(|| expr.inline(project))?;
+            }
+            join_below(input, exprs)
+        }
+        Op::Join { on, .. } if input.is_regular_join() => {
+            on.iter().chain(exprs.iter().map(|expr| &**expr)).all(Expr::is_deterministic).then_some(input)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,223 @@
+//! Rules that spare a join its pairs, against plans that make them all.
+//!
+//! `FLOTT_SQL_SEEDS=0..5000` chooses the seeds of the random aggregates.
+
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::grammar::Grammar;
+use crate::harness::{BATCH, FOUR_TASKS, STREAMING, Way, check_all, in_each_way, same_rows};
+use crate::random::seeds;
+
+/// Keys and times repeat, each table has a key that the other lacks, and most columns have NULLs.
+fn tables(folder: &Path) -> String {
+    let table = |(name, lacking): (&str, i32)| {
+        let line = |id: i32| {
+            let unless =
+                |value: i32, null: i32| if value == null { String::new() } else { value.to_string() };
+            let (k, x, s) = (unless(id % 17, 3), (id * 37 + lacking) % 19 - 9, unless(id % 5, 2));
+            let times = format!("2024-01-{:02},2024-01-01 00:00:{:02}.000007", x + 10, x + 9);
+            let values =
+                if x == 4 { ",,,,".into() } else { format!("{x},{0},{0},{times}", f64::from(x) / 4.0) };
+            format!("{id},2024-01-01 00:00:{:06.3},{k},{s},{values}\n", f64::from(id * 7 % 23) / 2.0)
+        };
+        let path = folder.join(name);
+        fs::write(&path, String::from_iter((0..130).filter(|id| id % 17 != lacking).map(line))).unwrap();
+        format!(
+            "CREATE TABLE {name} (id BIGINT, ts TIMESTAMP(3), k INT, s STRING, x INT, m DECIMAL(9, 2), d DOUBLE, `day` DATE,
+               fine TIMESTAMP(6), items AS ARRAY[x, k, k], WATERMARK FOR ts AS ts - INTERVAL '1' DAY)
+             WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv', 'csv.null-literal' = '');",
+            path.display()
+        )
+    };
+    [("t", 5), ("u", 6)].map(table).concat()
+}
+
+fn rows(way: &Way, settings: &str, query: &str) -> Result<Vec<String>, String> {
+    let folder = tempfile::tempdir().unwrap();
+    way.table(&format!("{settings}{}", tables(folder.path())), query)
+}
+
+const JOINS: [&str; 4] = ["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"];
+
+fn plan(way: &Way, query: &str) -> Result<String, String> {
+    Ok(rows(way, "", &format!("EXPLAIN {query}"))?.concat())
+}
+
+fn same_as_without_rules(query: &str, ways: &[&Way]) -> Result<(), String> {
+    let plainly = "SET 'table.optimizer.rules-enabled' = 'false';";
+    let wanted = rows(&BATCH, plainly, query).map_err(|error| format!("{query}: {error}"))?;
+    in_each_way(query, ways, &|way| same_rows(&wanted, &rows(way, "", query)?))
+}
+
+/// The plan of each way must have this `step`.
+fn check(queries: &[impl AsRef<str> + Sync], step: &str, ways: &[&Way]) {
+    check_all(step, queries, |query| {
+        in_each_way(query.as_ref(), ways, &|way| {
+            plan(way, query.as_ref()).and_then(|plan| if plan.contains(step) { Ok(()) } else { Err(plan) })
+        })?;
+        same_as_without_rules(query.as_ref(), ways)
+    });
+}
+
+fn aggregate_of_a_join(random: &mut Grammar) -> String {
+    let tables = &["a", "b", "c"][..2 + usize::from(random.below(3) == 0)];
+    let mut from = "t a".to_owned();
+    for (at, own) in tables.iter().enumerate().skip(1) {
+        let (join, other) = (JOINS[random.below(6) % 4], tables[random.below(at)]);
+        let equality = random.pick(&["=", "=", "=", "IS NOT DISTINCT FROM"]);
+        let more =
+            random.pick(&["", "", "", "AND @.s = ?.s", "AND @.x > 0", "AND ?.x > 0", "AND @.x <= ?.x"]);
+        let more = more.replace('@', own).replace('?', other);
+        from += &format!(" {join} u {own} ON {own}.k {equality} {other}.k {more}");
+    }
+    let mut some = |least: usize, forms: &[&'static str]| {
+        let count = least + random.below(3);
+        let mut one = |_| {
+            let [own, other] = [(); 2].map(|()| tables[random.below(tables.len())]);
+            random.pick(forms).replace('@', own).replace('?', other)
+        };
+        Vec::from_iter((0..count).map(&mut one))
+    };
+    let keys = some(0, &["@.k", "@.k", "@.k", "@.s", "COALESCE(@.k, 1)", "@.x > ?.k"]);
+    let calls = some(
+        usize::from(keys.is_empty()),
+        &[
+            "COUNT(*)",
+            "COUNT(@.s)",
+            "COUNT(*) FILTER (WHERE @.x IS NULL)",
+            "SUM(@.x) FILTER (WHERE ?.k > 1)",
+            "SUM(COALESCE(@.x, 1))",
+            "SUM(@.m)",
+            "SUM(@.d)",
+            "SUM(@.x * ?.k)",
+            "AVG(@.x)",
+            "AVG(-@.id)",
+            "AVG(@.m)",
+            "AVG(@.d)",
+            "MIN(@.s)",
+            "MAX(@.x)",
+            "COUNT(DISTINCT @.s)",
+            "COUNT(DISTINCT @.x)",
+            "SUM(DISTINCT @.x)",
+        ],
+    );
+    let grouped = if keys.is_empty() { "()".into() } else { keys.join(", ") };
+    format!("SELECT {} FROM {from} GROUP BY {grouped}", [keys, calls].concat().join(", "))
+}
+
+#[test]
+fn aggregates_before_a_join_give_the_same_groups() {
+    let (seeds, pushed) = (seeds(120), AtomicUsize::new(0));
+    check_all("aggregates of joins", &seeds, |seed| {
+        let query = aggregate_of_a_join(&mut Grammar(*seed));
+        pushed.fetch_add(
+            usize::from(plan(&BATCH, &query)?.matches("Aggregate(").count() > 1),
+            Ordering::Relaxed,
+        );
+        same_as_without_rules(&query, &[&BATCH])
+    });
+    let pushed = pushed.into_inner();
+    assert!(3 * (pushed + 1) > seeds.len(), "only {pushed} plans aggregate before their join");
+}
+
+#[test]
+fn a_sum_overflows_only_if_its_result_does() {
+    let query = |key: &str| {
+        format!(
+            "SELECT a.id, SUM(b.large) FROM t a
+             JOIN (SELECT k, IF(k = 1, 1, 2000000000) AS large FROM u) b ON {key} = b.k GROUP BY a.id"
+        )
+    };
+    check(&[query("IF(a.k = 1, 1, 99)")], "Aggregate(key=[k]", &[&BATCH]);
+    assert!(rows(&BATCH, "", &query("a.k")).unwrap_err().contains("SUM overflows INT"));
+}
+
+#[test]
+fn a_distinct_over_a_join_of_streams_joins_distinct_keys() {
+    let queries = JOINS.map(|join| format!("SELECT DISTINCT a.id, a.s FROM t a {join} u b ON a.k = b.k"));
+    check(&queries, "GroupAggregate(key=[k]", &[&STREAMING, &FOUR_TASKS]);
+}
+
+#[test]
+fn an_aggregate_of_earlier_or_near_partners_is_one_pass() {
+    let conditions = [
+        "b.ts <= a.ts",
+        "a.x < b.x",
+        "b.ts BETWEEN a.ts - INTERVAL '2' SECOND AND a.ts",
+        "a.ts > b.ts - INTERVAL '0.5' SECOND AND a.ts < b.ts + INTERVAL '1.5' SECOND",
+        "b.fine > a.fine + INTERVAL '1' SECOND AND b.fine <= a.fine + INTERVAL '4' SECOND",
+        "b.`day` >= a.`day` - INTERVAL '3' DAY AND b.`day` < a.`day`",
+        "b.x BETWEEN a.x - 2 AND a.x + 1",
+    ];
+    let forms = [
+        "SELECT a.s, COUNT(*), SUM(b.m), AVG(b.x), SUM(a.x), MAX(b.s) FROM t a JOIN u b ON a.k = b.k AND ? GROUP BY a.s",
+        "SELECT a.id, COUNT(*), COUNT(b.x), SUM(b.d) FROM u b RIGHT JOIN t a ON a.k = b.k AND ? GROUP BY a.id",
+        "SELECT id, (SELECT COUNT(*) + COALESCE(MIN(x), 0) FROM u b WHERE ?) FROM t a",
+        // A large value must leave no trace in the later frames.
+        "SELECT id, (SELECT SUM(IF(b.id = 8, 1E100, b.d)) FROM u b WHERE a.k = b.k AND ?) FROM t a",
+    ];
+    let queries = Vec::from_iter(forms.iter().flat_map(|form| conditions.map(|on| form.replace('?', on))));
+    check(&queries, "Over(", &[&BATCH]);
+}
+
+#[test]
+fn the_first_pair_of_a_row_is_its_nearest_partner() {
+    let forms = [
+        ("t a JOIN u b ON a.k = b.k AND b.ts <= a.ts", "a.id ORDER BY b.ts DESC, b.id"),
+        ("t a LEFT JOIN u b ON a.k = b.k AND a.ts > b.ts", "a.id ORDER BY b.ts DESC, b.id DESC"),
+        ("u b RIGHT JOIN t a ON a.k = b.k AND b.ts > a.ts", "a.k, a.s ORDER BY b.ts, b.id"),
+    ];
+    let queries = forms.map(|(from, over)| {
+        format!("SELECT k, s, id, x FROM (SELECT a.k, a.s, b.id, b.x, ROW_NUMBER() OVER (PARTITION BY {over}) AS n FROM {from}) WHERE n = 1")
+    });
+    check(&queries, "Over(", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+}
+
+#[test]
+fn an_array_joins_by_its_distinct_elements() {
+    let both = [
+        "SELECT a.id, b.id, b.items FROM t a JOIN u b ON ARRAY_CONTAINS(a.items, b.x) AND a.s <> b.s",
+        "SELECT a.id, b.* FROM t a LEFT JOIN u b ON ARRAY_CONTAINS(b.items, a.x)",
+        "SELECT n, b.id FROM (SELECT ARRAY[MAX(x), MIN(k)] AS items, COUNT(*) AS n FROM t GROUP BY s) JOIN (SELECT id, x FROM u) b
+         ON ARRAY_CONTAINS(items, x)",
+    ];
+    check(&both, "Unnest(", &[&BATCH, &FOUR_TASKS]);
+    check(
+        &["SELECT id FROM t a WHERE NOT EXISTS (SELECT * FROM u b WHERE ARRAY_CONTAINS(b.items, a.x))"],
+        "Unnest(",
+        &[&BATCH],
+    );
+}
+
+#[test]
+fn an_equality_or_two_nulls_is_a_key() {
+    let on = "(a.k = b.id OR a.k IS NULL AND b.id IS NULL) AND (b.s IS NULL AND a.s IS NULL OR a.s = b.s)";
+    let mut queries = JOINS.map(|join| format!("SELECT a.id, b.id FROM t a {join} u b ON {on}")).to_vec();
+    queries.push(format!("SELECT id, (SELECT COUNT(*) FROM u b WHERE {on}) FROM t a"));
+    check(&queries, "<=>", &[&BATCH, &FOUR_TASKS]);
+}
+
+#[test]
+fn a_subquery_runs_for_each_result_of_an_outer_test() {
+    let queries = [
+        "SELECT id, (SELECT SUM(x) FROM u b WHERE b.k = a.k AND (a.x > 5 OR b.x > 3)) FROM t a",
+        "SELECT id, (SELECT MAX(x) FROM u b WHERE b.k = a.k OR a.x > 5) FROM t a",
+    ];
+    check(&queries, "Aggregate(key=[k, x > 5]", &[&BATCH, &FOUR_TASKS]);
+}
+
+#[test]
+fn exists_with_an_inequality_over_inserts_gives_inserts() {
+    let query = |on: &str| format!("SELECT id FROM t a WHERE EXISTS (SELECT * FROM u b WHERE {on})");
+    let ordered =
+        ["b.k = a.k AND b.ts > a.ts", "b.s IS NOT DISTINCT FROM a.s AND a.x >= b.x", "b.id < a.x"].map(query);
+    let other = ["b.x = a.x AND b.s <> a.s", "b.k = 1 AND a.k <> b.k"].map(query);
+    check(&ordered, "DynamicFilter(", &[&STREAMING, &FOUR_TASKS]);
+    check(&other, "limit=[2]", &[&STREAMING, &FOUR_TASKS]);
+    for query in ordered.iter().chain(&other) {
+        let plan = plan(&STREAMING, query).unwrap();
+        assert!(plan.split("changelog=").nth(1).unwrap().starts_with("[I]"), "{plan:?}");
+    }
+}
