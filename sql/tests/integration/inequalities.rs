@@ -58,7 +58,7 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
 
 const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 16] = [
+const CONDITIONS: [&str; 20] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -75,6 +75,10 @@ const CONDITIONS: [&str; 16] = [
     "TIMESTAMPDIFF(SECOND, CAST(a.ts AS TIMESTAMP(9)), CAST(b.ts AS TIMESTAMP(6))) BETWEEN -3 AND -2",
     "TIMESTAMPDIFF(MINUTE, b.ts, a.ts) >= 1",
     "TIMESTAMPDIFF(DAY, CAST(b.ts AS DATE), a.ts) = 1 AND a.id + b.id < 99",
+    "a.s LIKE b.s || '%'",
+    "b.s LIKE REPLACE(REPLACE(a.s, '1', '_'), '-', '%')",
+    "STARTSWITH(a.s || 'é', LEFT(b.s, CAST(b.y AS INT)))",
+    "a.k = b.k AND a.s = SUBSTRING(b.s, 1, CHAR_LENGTH(a.s))",
 ];
 
 /// The same condition, in which no inequality can be found.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
-use arrow_array::{Array, ArrayRef, Float64Array};
+use arrow_array::{Array, ArrayRef, BinaryViewArray, Float64Array};
 use arrow_buffer::ScalarBuffer;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
@@ -28,18 +28,31 @@ const UNITS_MS: [(&str, f64); 6] = [
     ("WEEK", 6048e5),
 ];
 
-/// The operand of the side `larger` is at least that of the other, once `slack` is added to it.
+/// What is done to the operands before they are compared.
+#[derive(Clone, Copy)]
+enum Adjustment {
+    None,
+    /// Both are doubles, and this is added to the larger. Times count in milliseconds.
+    Slack(f64),
+    /// That of this side is the start of the other, or a pattern of `LIKE`.
+    Prefix {
+        side: usize,
+        is_pattern: bool,
+    },
+}
+
+/// The operand of the side `larger` is at least that of the other.
 struct Implied {
     operands: [Expr; 2],
     larger: usize,
-    slack: Option<f64>,
+    adjustment: Adjustment,
 }
 
 pub struct Bound {
     /// For each side.
     programs: [(Program, Type); 2],
-    /// What is added to the operands, which then are doubles. Times count in milliseconds.
-    slack: Option<(usize, f64)>,
+    larger: usize,
+    adjustment: Adjustment,
 }
 
 /// `left <= right` and `left >= right`. Two that make a band of the same columns are preferred.
@@ -49,9 +62,10 @@ pub fn bounds(condition: &Expr, left_width: usize, zone: ZoneId) -> Result<[Opti
         let plain = |Inequality { operands, is_left_greater, .. }| Implied {
             operands,
             larger: usize::from(!is_left_greater),
-            slack: None,
+            adjustment: Adjustment::None,
         };
         all.extend(Inequality::of(one, left_width).map(plain).chain(distances(one, left_width, zone)));
+        all.extend(prefix(one, left_width).into_iter().flatten());
     }
     let [less, more] =
         [1, 0].map(|larger| Vec::from_iter(all.iter().filter(|one| one.larger == larger).take(CHOICES_MAX)));
@@ -64,7 +78,7 @@ pub fn bounds(condition: &Expr, left_width: usize, zone: ZoneId) -> Result<[Opti
         .map_or([less.first().copied(), more.first().copied()], |both| both.map(Some));
     let compiled = |one: &Implied| -> Result<Bound> {
         let program = |operand: &Expr| {
-            let value = if one.slack.is_some() && operand.ty.is_numeric() {
+            let value = if matches!(one.adjustment, Adjustment::Slack(_)) && operand.ty.is_numeric() {
                 operand.clone().cast(&Type::Double)?
             } else {
                 operand.clone()
@@ -72,7 +86,7 @@ pub fn bounds(condition: &Expr, left_width: usize, zone: ZoneId) -> Result<[Opti
             Ok::<_, flott_schema::Error>((Program::new(None, std::slice::from_ref(&value), zone)?, value.ty))
         };
         let programs = [program(&one.operands[0])?, program(&one.operands[1])?];
-        Ok(Bound { programs, slack: one.slack.map(|slack| (one.larger, slack)) })
+        Ok(Bound { programs, larger: one.larger, adjustment: one.adjustment })
     };
     let [less, more] = chosen.map(|one| one.map(compiled).transpose());
     Ok([less?, more?])
@@ -84,12 +98,30 @@ impl Bound {
         let (program, ty) = &self.programs[side];
         // No operand reads the clock.
         let values = program.run(rows, 0).ok()?.columns()[0].clone();
-        let Some((larger, slack)) = self.slack else { return Some(values) };
+        let slack = match self.adjustment {
+            Adjustment::Slack(slack) => slack,
+            Adjustment::Prefix { side: own, is_pattern } if own == side => {
+                return limits_of_prefixes(&values, is_pattern, side == self.larger);
+            }
+            _ => return Some(values),
+        };
         let values = doubles(&values, ty)?;
         // The margins cover the rounding of doubles here, and that of a difference of floats in the query.
         let widened = |value: f64| value + slack + slack.abs() * 1e-6 + value.abs() * 1e-14;
-        Some(Arc::new(if side == larger { values.unary(widened) } else { values }))
+        Some(Arc::new(if side == self.larger { values.unary(widened) } else { values }))
     }
+}
+
+/// The least text with each prefix, or bytes above all such texts.
+fn limits_of_prefixes(prefixes: &ArrayRef, are_patterns: bool, is_upper: bool) -> Option<ArrayRef> {
+    let limit = |prefix: &str| {
+        let end = prefix.find(['%', '_', '\\']).filter(|_| are_patterns).unwrap_or(prefix.len());
+        // No text has this byte.
+        Vec::from_iter(prefix.bytes().take(end).chain(is_upper.then_some(0xff)))
+    };
+    Some(Arc::new(BinaryViewArray::from_iter(
+        prefixes.as_string_view_opt()?.iter().map(|prefix| prefix.map(limit)),
+    )))
 }
 
 fn doubles(values: &ArrayRef, ty: &Type) -> Option<Float64Array> {
@@ -179,12 +211,39 @@ fn distances(condition: &Expr, left_width: usize, zone: ZoneId) -> Vec<Implied> 
         }
     }
     let implied = |([small, large], slack): ([Expr; 2], f64)| {
-        let operands = match (of_one_side(&small, left_width)?, of_one_side(&large, left_width)?) {
-            ((0, left), (1, right)) => ([left, right], 1),
-            ((1, right), (0, left)) => ([left, right], 0),
-            _ => return None,
-        };
-        Some(Implied { operands: operands.0, larger: operands.1, slack: Some(slack) })
+        let (operands, larger) = opposed(&small, &large, left_width)?;
+        Some(Implied { operands, larger, adjustment: Adjustment::Slack(slack) })
     };
     limits.into_iter().filter_map(implied).collect()
+}
+
+/// Two values of different sides, each over its own, and the side of the second.
+fn opposed(first: &Expr, second: &Expr, left_width: usize) -> Option<([Expr; 2], usize)> {
+    match (of_one_side(first, left_width)?, of_one_side(second, left_width)?) {
+        ((0, left), (1, right)) => Some(([left, right], 1)),
+        ((1, right), (0, left)) => Some(([left, right], 0)),
+        _ => None,
+    }
+}
+
+/// What a test for a prefix implies, such as `a.phone LIKE b.code || '%'`.
+fn prefix(condition: &Expr, left_width: usize) -> Option<[Implied; 2]> {
+    fn whole(start: &Expr) -> Option<&Expr> {
+        match start.as_call()? {
+            ("LEFT", [text, _]) => Some(text),
+            ("SUBSTRING", [text, from, _]) if from.as_i64() == Some(1) => Some(text),
+            _ => None,
+        }
+    }
+    let (text, prefix, is_pattern) = match condition.as_call()? {
+        (name @ ("LIKE" | "STARTSWITH"), [text, prefix]) => (text, prefix, name == "LIKE"),
+        ("=", [one, other]) => [(one, other), (other, one)]
+            .into_iter()
+            .find_map(|(start, prefix)| Some((whole(start)?, prefix, false)))?,
+        _ => return None,
+    };
+    let (operands, side) =
+        opposed(text, prefix, left_width).filter(|_| text.ty == Type::String && prefix.ty == text.ty)?;
+    let adjustment = Adjustment::Prefix { side, is_pattern };
+    Some([0, 1].map(|larger| Implied { operands: operands.clone(), larger, adjustment }))
 }
