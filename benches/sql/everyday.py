@@ -15,6 +15,8 @@ LAST = f"SELECT n {EARLIER} ORDER BY ts DESC LIMIT 1"
 RECENT = "b.ts >= a.ts - INTERVAL '5' SECOND"
 DAY_JOIN = f"""SELECT a.k, b.n FROM {windows("TUMBLE", "'1' DAY")} a JOIN {windows("TUMBLE", "'1' DAY", table="t1")} b
     ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end AND b.ts <= a.ts AND {RECENT}"""
+PAIRS = "t0 a JOIN t1 b ON a.k = b.k"
+LATEST = "ROW_NUMBER() OVER (PARTITION BY a.ts ORDER BY b.ts DESC)"
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
 QUERIES = [
@@ -57,5 +59,33 @@ QUERIES = [
         "the largest row of each key by a left join, with a hot key",
         "hot",
         "SELECT a.k, a.s FROM t0 a LEFT JOIN t0 b ON a.k = b.k AND b.n > a.n WHERE b.k IS NULL",
+    ),
+    ("`EXISTS` of a later row, with a hot key", "hot", "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t1 WHERE k = a.k AND ts > a.ts)"),
+    ("the same of another value", "hot", "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t1 WHERE k = a.k AND s <> a.s)"),
+    (
+        "an as-of join by `ROW_NUMBER()`, with a hot key",
+        "hot",
+        f"SELECT k, n FROM (SELECT a.k, b.n, {LATEST} AS r FROM {PAIRS} AND b.ts <= a.ts) WHERE r = 1",
+    ),
+    ("`DISTINCT` over a join, with a hot key", "hot", f"SELECT DISTINCT a.k, a.s FROM {PAIRS}"),
+    ("an `OR` beside an equality, with a hot key", "hot", f"SELECT a.k, b.n FROM {PAIRS} AND (a.n = b.n OR a.s = b.s)"),
+    ("a join on `a = b OR b IS NULL`", "even", "SELECT a.k, b.s FROM t0 a JOIN t1 b ON a.n = b.n OR b.n IS NULL"),
+    ("a join on `ARRAY_CONTAINS`", "even", "SELECT a.k, b.k AS m FROM t0 a JOIN t1 b ON ARRAY_CONTAINS(SPLIT(a.s, ','), b.s)"),
+    ("a join on a prefix", "even", "SELECT a.k, b.k AS m FROM t0 a JOIN t1 b ON a.s || '/page' LIKE b.s || '/%'"),
+    (
+        "in batch mode, with a hot key: sums over a join of three tables",
+        "batch",
+        f"SELECT a.s, COUNT(*) AS pairs, SUM(b.n) AS n FROM {PAIRS} JOIN t2 c ON c.k = a.k GROUP BY a.s",
+    ),
+    (
+        "the same for distinct counts of two tables",
+        "batch",
+        f"SELECT a.k, COUNT(DISTINCT a.s) AS one, COUNT(DISTINCT b.s) AS other FROM {PAIRS} GROUP BY a.k",
+    ),
+    ("the same for a running total by a join", "batch", f"SELECT a.ts, SUM(b.n) AS n FROM {PAIRS} AND b.ts <= a.ts GROUP BY a.ts"),
+    (
+        "the same for a subquery that counts the last day",
+        "batch",
+        f"SELECT k, (SELECT COUNT(*) {EARLIER} AND b.ts > a.ts - INTERVAL '1' DAY) AS recent FROM t0 a",
     ),
 ]

@@ -221,3 +221,25 @@ fn exists_with_an_inequality_over_inserts_gives_inserts() {
         assert!(plan.split("changelog=").nth(1).unwrap().starts_with("[I]"), "{plan:?}");
     }
 }
+
+#[test]
+fn an_outer_value_that_varies_is_computed_once_or_refused() {
+    let query = |condition: &str| {
+        format!(
+            "SELECT COUNT(*) FROM (SELECT CAST(RAND_INTEGER(100) AS BIGINT) AS n FROM t) a
+             WHERE 0 < (SELECT COUNT(*) FROM (SELECT id, x FROM t UNION ALL SELECT id, x FROM u) b WHERE {condition})"
+        )
+    };
+    for way in [&BATCH, &STREAMING] {
+        assert_eq!(rows(way, "", &query("b.id = a.n AND (a.n >= 0 OR b.x > 3)")).unwrap()[1], "122");
+        for condition in ["b.id <= a.n", "b.id + b.x <> a.n"] {
+            assert!(rows(way, "", &query(condition)).unwrap_err().contains("an outer value of RAND()"));
+        }
+    }
+}
+
+#[test]
+fn an_empty_subquery_computes_no_comparison() {
+    let query = "SELECT id FROM t a WHERE EXISTS (SELECT * FROM u b WHERE b.x > 100 AND b.x > 10 / a.x)";
+    assert_eq!(rows(&STREAMING, "", query).unwrap().len(), 1);
+}

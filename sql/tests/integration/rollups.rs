@@ -27,7 +27,7 @@ fn sets_of_groups_give_the_rows_of_sets_of_rows() {
         (2, "SELECT a + 1, b FROM t GROUP BY b, ROLLUP (a + 1)".into()),
         (1, format!("SELECT {CALLS} FROM t GROUP BY GROUPING SETS ((a), (b))")),
         (1, "SELECT a, COUNT(DISTINCT x), SUM(x) FROM t GROUP BY ROLLUP (a)".into()),
-        (1, "SELECT a, AVG(CAST(x AS BIGINT)) FROM t GROUP BY ROLLUP (a)".into()),
+        (2, "SELECT a, AVG(CAST(x AS BIGINT)) FROM t GROUP BY ROLLUP (a)".into()),
     ];
     check_all("rollups", &cases, |(aggregates, query)| {
         let plan = BATCH.table(TABLES, &format!("EXPLAIN {query}"))?.concat();

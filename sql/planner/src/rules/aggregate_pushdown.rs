@@ -4,12 +4,14 @@
 //! An input is grouped by what is read of it, except by its own aggregates. Each group also counts its rows. That count
 //! weighs the sums and counts of the other input. On streams only a `DISTINCT` moves, since it makes no updates.
 
+use std::cmp::Reverse;
+
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
 use super::decorrelation::running_input;
-use super::properties::{join_below, may_multiply};
+use super::properties::{is_by_window, join_below, may_multiply};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, all_of, columns, intern, is_exact, is_safe, predicate, rejects_nulls};
 use crate::logical::{Aggregate, Joining, Op, Rel, of_one_side};
@@ -42,13 +44,15 @@ struct Reduced {
     rel: Rel,
     keys: Vec<Expr>,
     calls: Vec<Aggregate>,
+    /// Whether it has one row for each key of the join.
+    is_unique: bool,
 }
 
 /// Why an input is aggregated, from the weakest reason up.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Gain {
-    /// A key may be hot on both sides, which no statistics tell. The value is minus its rows.
-    Guard(f64),
+    /// A key may be hot on both sides, which no statistics tell. The smaller input is the cheaper guard.
+    Guard(Reverse<f64>),
     /// So many rows are saved.
     Rows(f64),
     /// A join within it gains.
@@ -87,13 +91,14 @@ impl Grouping<'_> {
     fn add_keys<'e>(
         &self,
         exprs: impl IntoIterator<Item = &'e Expr>,
-        (side, is_above): (usize, bool),
+        side: usize,
+        is_above: bool,
         keys: &mut Vec<Expr>,
     ) {
         for expr in exprs {
             match self.key(expr, side, is_above) {
                 Some(key) => _ = intern(keys, key),
-                None => self.add_keys(expr.children(), (side, is_above), keys),
+                None => self.add_keys(expr.children(), side, is_above, keys),
             }
         }
     }
@@ -102,11 +107,11 @@ impl Grouping<'_> {
     fn needs(&self, side: usize) -> (Vec<Aggregate>, Vec<Expr>) {
         let (mut calls, mut keys) =
             (Vec::from_iter(self.rel.is_batch.then(|| Aggregate::plain(Function::Count, None))), Vec::new());
-        self.add_keys(&self.keys, (side, true), &mut keys);
+        self.add_keys(&self.keys, side, true, &mut keys);
         for part in &self.parts {
             match self.own(part, side) {
                 Some(own) => _ = intern(&mut calls, own),
-                None => self.add_keys(part.argument.iter().chain(&part.filter), (side, true), &mut keys),
+                None => self.add_keys(part.argument.iter().chain(&part.filter), side, true, &mut keys),
             }
         }
         (calls, keys)
@@ -115,7 +120,7 @@ impl Grouping<'_> {
     /// Whether the keys above the join decide all keys of an input.
     fn decides_keys(&self, side: usize) -> bool {
         let mut keys = self.needs(side).1;
-        self.add_keys(self.on, (side, false), &mut keys);
+        self.add_keys(self.on, side, false, &mut keys);
         let is_key = |own: &Expr, side: usize| self.keys.contains(&own.remap(|at| at + side * self.width()));
         let joined_by = Joining::of(&self.join.inputs, self.on).keys;
         // Rows without a partner would share the group of NULL.
@@ -128,36 +133,34 @@ impl Grouping<'_> {
         keys.iter().all(|key| is_key(key, side) || is_equal(key))
     }
 
-    /// Also returns whether it has one row for each key of the join.
-    fn reduced(&self, side: usize, settings: &PlannerSettings) -> Option<(Gain, Reduced, bool)> {
+    fn reduced(&self, side: usize, settings: &PlannerSettings) -> Option<(Gain, Reduced)> {
         let (input, (calls, mut keys)) = (&self.join.inputs[side], self.needs(side));
-        self.add_keys(self.on, (side, false), &mut keys);
+        self.add_keys(self.on, side, false, &mut keys);
         if keys.is_empty() || keys.iter().any(|key| !is_exact(&key.ty) || key.ty == Type::Null) {
             return None;
         }
         let joined_by = Joining::of(&self.join.inputs, self.on).keys;
         let is_unique = keys.iter().all(|key| joined_by.iter().any(|one| one.sides[side] == *key));
         if !input.is_batch {
-            // A grouping by windows would drop late rows.
-            let is_timed = input.window_in(&keys).is_some() || matches!(input.op, Op::Window(_));
-            let pays = is_unique && !is_timed && may_multiply(&self.join.inputs, self.on);
+            let pays = is_unique && !is_by_window(input, &keys) && may_multiply(&self.join.inputs, self.on);
             let rel = pays.then(|| input.clone().project(keys.clone()).key_set())?;
-            return Some((Gain::Guard(0.0), Reduced { rel, keys, calls }, true));
+            return Some((Gain::Guard(Reverse(0.0)), Reduced { rel, keys, calls, is_unique }));
         }
         let mut rel = input.clone().group(keys.clone(), calls.clone()).at(self.rel.span);
         let (rows, groups) = (input.rows(), rel.rows());
         let gain = if push(&mut rel, settings).is_some() {
             Gain::Within
         } else if groups * GROUP_ROWS_MIN <= rows
+            && !is_list(&self.join.inputs[1 - side])
             && self.join.rows() >= JOINED_ROWS_MIN.max(JOINED_SHARE_MIN * rows)
         {
             Gain::Rows(rows - groups)
         } else if is_unique && may_multiply(&self.join.inputs, self.on) {
-            Gain::Guard(-rows)
+            Gain::Guard(Reverse(rows))
         } else {
             return None;
         };
-        Some((gain, Reduced { rel, keys, calls }, is_unique))
+        Some((gain, Reduced { rel, keys, calls, is_unique }))
     }
 
     /// The inputs to aggregate, and the new condition if one is aggregated for each row of the other.
@@ -169,7 +172,7 @@ impl Grouping<'_> {
                 && self.rel.is_batch
                 && let Some((rel, on)) = running_input(self.rel, self.join, side, &calls, settings)
             {
-                chosen[side] = Some(Reduced { rel, keys, calls });
+                chosen[side] = Some(Reduced { rel, keys, calls, is_unique: true });
                 return Some((chosen, Some(on)));
             }
         }
@@ -178,9 +181,9 @@ impl Grouping<'_> {
             found.reverse();
         }
         let mut is_enough = false;
-        for (side, (gain, reduced, is_unique)) in found {
+        for (side, (gain, reduced)) in found {
             if !is_enough || gain == Gain::Within {
-                (chosen[side], is_enough) = (Some(reduced), is_unique);
+                (is_enough, chosen[side]) = (reduced.is_unique, Some(reduced));
             }
         }
         chosen.iter().any(Option::is_some).then_some((chosen, None))
@@ -241,6 +244,11 @@ impl Grouping<'_> {
     }
 }
 
+/// Estimates take a small input for a table of all keys. A list of `VALUES` rather picks a few.
+fn is_list(rel: &Rel) -> bool {
+    !matches!(rel.op, Op::Scan(_)) && rel.inputs.iter().all(is_list)
+}
+
 /// A call for which each row stands for `weight` rows.
 fn weighted(call: Aggregate, weight: Expr) -> Option<Aggregate> {
     match (call.function, &call.argument) {
@@ -274,6 +282,7 @@ fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
         places.push(Vec::from_iter(own.into_iter().map(|part| keys.len() + intern(&mut parts, part))));
     }
     let mut grouping = Grouping { rel, join, outer: *outer, on, keys, parts, meets_one: [true; 2] };
+    // It holds if it does once the inputs count their distinct values themselves.
     grouping.meets_one = [0, 1].map(|side| grouping.decides_keys(side));
     let (chosen, on) = grouping.choose(settings)?;
     let merged = grouping.over(&chosen, on)?;

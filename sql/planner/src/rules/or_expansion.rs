@@ -45,7 +45,10 @@ fn branches(rel: &Rel, on: &[Expr], most: usize, settings: &PlannerSettings) -> 
             let mut all = alternatives(condition, rel.inputs[0].width()).filter(|all| all.len() <= most)?;
             // The negation of a filter is one too, so the later branches get fewer rows.
             all.sort_by_key(is_keyed);
-            let fits = all.iter().any(is_keyed) && all.iter().all(|one| is_keyed(one) || only_filters(one));
+            // On a stream, each branch stores the inputs. Beside a key, a filter is not worth that.
+            let may_filter = rel.is_batch || !has_key(on);
+            let fits = all.iter().any(is_keyed)
+                && all.iter().all(|one| is_keyed(one) || may_filter && only_filters(one));
             fits.then_some((at, all))
         });
         found.filter(|_| settings.avoids_pairs() && may_multiply(&rel.inputs, on))

@@ -80,3 +80,8 @@ pub fn join_below<'a>(rel: &'a Rel, exprs: &mut [&mut Expr]) -> Option<&'a Rel> 
         _ => None,
     }
 }
+
+/// Whether a grouping of a stream by these keys could be one of windows, which drops late rows and lets its state expire.
+pub fn is_by_window(rel: &Rel, keys: &[Expr]) -> bool {
+    rel.window_in(keys).is_some() || matches!(rel.op, Op::Window(_))
+}

@@ -1,8 +1,8 @@
 //! The rules in their order. Each passes over the tree once, so planning ends without a fixed point.
 //!
-//! A rule keeps the fields of every node that it replaces, its time attributes, its hints and whether it updates:
-//! the binder has checked the query against them. No rule computes an expression that can fail for a new row,
-//! except that a join's key is computed even if the other side turns out empty.
+//! A rule keeps the fields of every node that it replaces, its time attributes, its hints and whether it updates: the
+//! binder has checked the query against them. Only the input of a rank that updates may start to. No rule computes an
+//! expression that can fail for a new row, except that a join's key is computed even if the other side turns out empty.
 
 use flott_schema::Result;
 

@@ -40,7 +40,7 @@ fn shifted(expr: &Expr) -> (&Expr, i128) {
 }
 
 impl Outer<'_> {
-    /// The keys and the two values without their constants, and the frame. The comparison's name means nothing.
+    /// The upper comparison without its constants, which gives the ascending order, and the frame.
     pub fn band(&self, conditions: &[Expr]) -> Option<(Comparison, Extent)> {
         let (keys, others): (Vec<_>, Vec<_>) =
             conditions.iter().cloned().partition(|one| self.key(one).is_some());
@@ -62,7 +62,7 @@ impl Outer<'_> {
         let has_steps =
             ty.is_integer() || matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
         (has_steps && low.0 == high.0 && start <= end).then_some(())?;
-        let [mut comparison, _] = both;
+        let [_, mut comparison] = both;
         [comparison.inner, comparison.outer] = low.0;
         Some((
             comparison,

@@ -5,9 +5,13 @@
 use flott_expr::Expr;
 use flott_types::Type;
 
-use super::outer::is_outer_only;
+use super::outer::{NULL_SAFE, is_outer_only};
 use crate::exprs::{ExprExt, intern, is_safe};
-use crate::logical::{Op, Rel, as_parameter, has_parameter, parameter};
+use crate::logical::{Op, Rel, as_parameter, parameter};
+
+fn reads_any(expr: &Expr, parameters: &[Expr]) -> bool {
+    parameters.contains(expr) || expr.children().iter().any(|child| reads_any(child, parameters))
+}
 
 fn reads_only(expr: &Expr, scope: usize) -> bool {
     match as_parameter(expr) {
@@ -16,18 +20,31 @@ fn reads_only(expr: &Expr, scope: usize) -> bool {
     }
 }
 
+/// Whether the subquery equates a parameter with a value of its own.
+fn is_equated(subquery: &Rel, parameter: &Expr) -> bool {
+    fn equates(expr: &Expr, parameter: &Expr) -> bool {
+        matches!(expr.as_call(), Some(("=" | NULL_SAFE, both)) if both.contains(parameter) && !is_outer_only(expr))
+            || expr.children().iter().any(|child| equates(child, parameter))
+    }
+    subquery.has_expr(&|expr| equates(expr, parameter))
+}
+
 /// `values` are those of the parameters of `scope`.
 pub fn extract(subquery: &mut Rel, scope: usize, values: &mut Vec<Expr>) {
-    subquery.inputs.iter_mut().for_each(|input| extract(input, scope, values));
-    let (Op::Calc { filter: conditions, .. } | Op::Join { on: conditions, .. }) = &mut subquery.op else {
-        return;
-    };
-    for condition in conditions.iter_mut().filter(|one| !is_outer_only(one)) {
-        *condition = condition.replace(&mut |test| {
-            let is_flag = test.ty == Type::Boolean && has_parameter(test) && is_outer_only(test);
-            (is_flag && reads_only(test, scope)).then_some(())?;
-            let value = test.replace(&mut |part| Some(values[as_parameter(part)?.1].clone()));
-            is_safe(&value).then(|| parameter(scope, intern(values, value), Type::Boolean))
-        });
+    // An equated parameter needs no table of its values, but a flag would.
+    let parameters = values.iter().enumerate().map(|(at, value)| parameter(scope, at, value.ty.clone()));
+    let compared = Vec::from_iter(parameters.filter(|one| !is_equated(subquery, one)));
+    visit(subquery, &mut |test| {
+        let is_flag = test.ty == Type::Boolean && is_outer_only(test) && reads_any(test, &compared);
+        (is_flag && reads_only(test, scope)).then_some(())?;
+        let value = test.replace(&mut |part| Some(values[as_parameter(part)?.1].clone()));
+        is_safe(&value).then(|| parameter(scope, intern(values, value), Type::Boolean))
+    });
+}
+
+fn visit(rel: &mut Rel, flag: &mut dyn FnMut(&Expr) -> Option<Expr>) {
+    rel.inputs.iter_mut().for_each(|input| visit(input, flag));
+    if let Op::Calc { filter: conditions, .. } | Op::Join { on: conditions, .. } = &mut rel.op {
+        conditions.iter_mut().filter(|one| !is_outer_only(one)).for_each(|one| *one = one.replace(flag));
     }
 }

@@ -6,13 +6,14 @@ use flott_table::changelog::Recode;
 
 use super::outer::{Comparison, Lifted, Outer, equal, shifted};
 use crate::exprs::{is_exact, is_safe, predicate};
-use crate::logical::{Op, Rel, has_parameter};
+use crate::logical::{Rel, has_parameter};
+use crate::rules::properties::is_by_window;
 
 impl Outer<'_> {
     /// A part that has a row for the same outer values, and does not pair them with all rows of their key.
     pub(super) fn of_inserts(&self, part: &Lifted) -> Result<Option<Lifted>> {
         let Some(comparison) = self.only_comparison(&part.conditions) else { return Ok(None) };
-        let Comparison { keys, name, inner, .. } = &comparison;
+        let Comparison { keys, name, inner, outer, .. } = &comparison;
         let values = Vec::from_iter(keys.iter().map(|key| &key.inner).chain([inner]).cloned());
         let is_nested = self.values.iter().any(has_parameter)
             || [self.rows, &part.rel].iter().any(|rel| rel.has_expr(&has_parameter));
@@ -20,9 +21,8 @@ impl Outer<'_> {
             && self.settings.state_ttl.is_zero()
             && !(part.rel.is_batch || part.rel.updates || is_nested)
             && values.iter().all(|value| is_safe(value) && is_exact(&value.ty))
-            // The state of windows expires.
-            && part.rel.window_in(&values).is_none()
-            && !matches!(part.rel.op, Op::Window(_));
+            && is_safe(outer)
+            && !is_by_window(&part.rel, &values);
         match *name {
             _ if !is_allowed => Ok(None),
             "<>" => Ok(Some(first_two(part, &comparison, values))),
@@ -33,7 +33,7 @@ impl Outer<'_> {
     /// The extreme of inserts moves one way. So an outer value that has ever passed it still does, and retractions mean nothing.
     fn passing_values(&self, part: &Lifted) -> Result<Option<Lifted>> {
         let Some((extremes, on)) = self.extremes(part, true)? else { return Ok(None) };
-        let domain = self.domain(&self.parameters(&part.conditions));
+        let domain = self.domain(&self.parameters(&part.conditions))?;
         let width = domain.rel.width();
         let on = shifted(&on, width).iter().map(|one| self.substituted(one, &domain.conditions)).collect();
         let passing =

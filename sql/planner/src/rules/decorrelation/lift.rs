@@ -198,7 +198,7 @@ impl Outer<'_> {
         if groups.conditions.is_empty() {
             return Ok(groups);
         }
-        let domain = self.domain(&self.parameters(&groups.conditions));
+        let domain = self.domain(&self.parameters(&groups.conditions))?;
         let (inputs, on, columns, conditions) = self.one_sided([domain, groups], 0, &[])?;
         let mut columns = or_of_no_rows(columns, calls)?;
         Ok(Lifted { rel: computed(Rel::join(inputs, [true, false], on), &mut columns), columns, conditions })

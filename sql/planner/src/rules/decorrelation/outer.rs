@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use flott_expr::Expr;
-use flott_schema::Result;
-use flott_syntax::Span;
+use flott_schema::{ErrorCode, Result};
+use flott_syntax::{Span, located};
 use flott_types::Type;
 
 use crate::exprs::{ExprExt, columns, conjuncts, intern, only_overflows, predicate};
@@ -111,6 +111,26 @@ fn is_arbitrary(rel: &Rel) -> bool {
         _ => false,
     };
     is_itself || rel.inputs.iter().any(is_arbitrary)
+}
+
+/// Whether a second copy of a relation would compute other values in a column. Today's date counts as constant.
+fn varies(rel: &Rel, column: usize) -> bool {
+    let computes = |expr: &Expr| {
+        let mut today =
+            |part: &Expr| matches!(part.as_call(), Some(("CURRENT_DATE", _))).then(|| Expr::null(Type::Date));
+        !expr.replace(&mut today).is_deterministic()
+            || columns([expr]).into_iter().any(|at| varies(&rel.inputs[0], at))
+    };
+    let width = rel.inputs.first().map_or(0, Rel::width);
+    match &rel.op {
+        Op::Calc { project: exprs, .. } | Op::Group { keys: exprs, .. } => {
+            exprs.get(column).is_some_and(computes)
+        }
+        Op::Union => rel.inputs.iter().any(|input| varies(input, column)),
+        Op::Join { .. } | Op::Temporal(_) if column >= width => varies(&rel.inputs[1], column - width),
+        Op::Match(_) | Op::Stream(_) => false,
+        _ => column < width && varies(&rel.inputs[0], column),
+    }
 }
 
 /// At least these values of the rows, from below any arbitrary choice of rows where that is possible.
@@ -241,12 +261,23 @@ impl Outer<'_> {
     }
 
     /// One row, of no columns, for each value of these parameters.
-    pub fn domain(&self, parameters: &Parameters) -> Lifted {
+    pub fn domain(&self, parameters: &Parameters) -> Result<Lifted> {
         let values = parameters.keys().map(|at| self.values[*at].clone()).collect();
-        let rel = all_values(self.rows, values).key_set();
+        let rel = all_values(self.rows, values);
+        if (0..rel.width()).any(|at| varies(&rel, at)) {
+            let refusal = ErrorCode::Unsupported.error(
+                "a subquery that compares an outer value of RAND(), UUID(), the clock or a non-deterministic function other than by = is not supported",
+            );
+            return Err(located(
+                self.span,
+                refusal
+                    .with_remedy("call the function in the subquery, or store its values in a table first"),
+            ));
+        }
+        let rel = rel.key_set();
         let pairs = rel.columns().into_iter().zip(parameters.values().cloned());
         let conditions = pairs.map(|(column, parameter)| equal(NULL_SAFE, column, parameter)).collect();
-        Lifted { rel, columns: Vec::new(), conditions }
+        Ok(Lifted { rel, columns: Vec::new(), conditions })
     }
 
     /// The same part with a column for each parameter that it reads or that is `wanted`. Its conditions are then the
@@ -260,7 +291,7 @@ impl Outer<'_> {
         let parameters: Vec<Expr> = wanted.values().cloned().collect();
         let (rel, equalities) =
             if substituted(&parameters, &conditions).iter().any(|one| self.is_read_by(one)) {
-                let domain = self.domain(&wanted);
+                let domain = self.domain(&wanted)?;
                 let equalities = shifted(&domain.conditions, rel.width());
                 let on = substituted(&conditions, &equalities);
                 (Rel::join([rel, domain.rel], [false; 2], on).at(self.span), equalities)

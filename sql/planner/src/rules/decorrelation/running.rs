@@ -56,9 +56,9 @@ impl Outer<'_> {
         self.only_comparison(&part.conditions).filter(|comparison| self.may_sort(rel, part, comparison))
     }
 
-    fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>) -> Merged {
+    fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>) -> Option<Merged> {
         let Comparison { keys, name, inner, outer, .. } = comparison;
-        let domain = self.domain(&self.parameters(&part.conditions));
+        let domain = self.domain(&self.parameters(&part.conditions)).ok()?;
         let of_domain = |expr: &Expr| self.substituted(expr, &domain.conditions);
         let mut probes = Vec::from_iter(keys.iter().map(|key| &key.outer).chain([outer]).map(of_domain));
         let mut rows = Vec::from_iter(keys.iter().map(|key| &key.inner).chain([inner]).cloned());
@@ -88,7 +88,7 @@ impl Outer<'_> {
             Order { expr: marker.clone(), descending: false, nulls_first: !name.ends_with('=') },
         ];
         let is_probe = predicate("IS NULL", vec![marker]);
-        Merged { rel, over: Over { partition, order, calls: Vec::new() }, is_probe, values, conditions }
+        Some(Merged { rel, over: Over { partition, order, calls: Vec::new() }, is_probe, values, conditions })
     }
 
     /// The aggregates of `rel`, which has no keys, for each value of the parameters.
@@ -116,10 +116,9 @@ impl Outer<'_> {
             }
             wide.push(call);
         }
-        let mut merged = self.merged(part, &comparison, values);
+        let mut merged = self.merged(part, &comparison, values)?;
         if frame != Extent::RUNNING {
             merged.over.order.truncate(1);
-            merged.over.order[0].descending = false;
         }
         wide.iter_mut().flat_map(Aggregate::exprs_mut).for_each(|expr| *expr = expr.inline(&merged.values));
         let Lifted { rel, columns, conditions } =
@@ -143,7 +142,7 @@ impl Outer<'_> {
         {
             return None;
         }
-        let mut merged = self.merged(part, &comparison, values);
+        let mut merged = self.merged(part, &comparison, values)?;
         let read = merged.values.split_off(ties.len());
         let reversed = |(expr, (_, key)): (Expr, (Expr, &Order))| Order {
             expr,
