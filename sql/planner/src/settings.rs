@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::former::{Feature, Generation};
 
 /// For suggestions. The batch size is a setting of the session.
-const KEYS: [&str; 22] = [
+const KEYS: [&str; 23] = [
     "table.exec.dead-letter.table",
     "table.exec.dead-letter.max-per-minute",
     "table.exec.sink.type-length-enforcer",
@@ -34,6 +34,7 @@ const KEYS: [&str; 22] = [
     "table.optimizer.multi-join.enabled",
     "table.optimizer.rules-enabled",
     "table.optimizer.runtime-filter.enabled",
+    "table.optimizer.hot-key-rewrites.enabled",
 ];
 /// Families of Flink's tuning options, which cannot change a final result. Unknown members are accepted too.
 const IGNORED: [&str; 5] = [
@@ -289,6 +290,7 @@ impl PlannerSettings {
             "table.optimizer.former-windows" => self.has_former_windows = either("false", "true")?,
             "table.optimizer.former-changes" => self.has_former_changes = either("false", "true")?,
             "table.optimizer.multi-join.enabled" => self.uses_multi_join = either("false", "true")?,
+            "table.optimizer.hot-key-rewrites.enabled" => self.has_former_pairs = !either("false", "true")?,
             "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,
             "table.optimizer.runtime-filter.enabled" => {
                 self.without_runtime_filters = !either("false", "true")?

@@ -168,18 +168,39 @@ fn the_first_pair_of_a_row_is_its_nearest_partner() {
         ("t a JOIN u b ON a.k = b.k AND b.ts <= a.ts", "a.id ORDER BY b.ts DESC, b.id"),
         ("t a LEFT JOIN u b ON a.k = b.k AND a.ts > b.ts", "a.id ORDER BY b.ts DESC, b.id DESC"),
         ("u b RIGHT JOIN t a ON a.k = b.k AND b.ts > a.ts", "a.k, a.s ORDER BY b.ts, b.id"),
+        (
+            "t a JOIN u b ON a.k = b.k AND b.ts <= a.ts AND b.ts > CAST(a.fine AS TIMESTAMP(3))",
+            "a.id ORDER BY b.ts DESC, b.id",
+        ),
+        (
+            "t a LEFT JOIN u b ON a.k = b.k AND b.ts BETWEEN a.ts AND CAST(a.fine AS TIMESTAMP(3))",
+            "a.id ORDER BY b.ts, b.id",
+        ),
     ];
     let queries = forms.map(|(from, over)| {
         format!("SELECT k, s, id, x FROM (SELECT a.k, a.s, b.id, b.x, ROW_NUMBER() OVER (PARTITION BY {over}) AS n FROM {from}) WHERE n = 1")
     });
     check(&queries, "Over(", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    let within =
+        "SELECT id, (SELECT id FROM u b WHERE k = a.k AND ts BETWEEN a.ts - INTERVAL '1' SECOND AND a.ts
+        ORDER BY ts DESC, id LIMIT 1) FROM t a";
+    let changing =
+        "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY a.g ORDER BY b.ts DESC, b.id) AS n
+        FROM (SELECT x AS g, MAX(k) AS c, MIN(ts) AS since, ARRAY[AVG(d)] AS means FROM t GROUP BY x) a
+        LEFT JOIN u b ON a.c = b.k AND b.ts <= a.since) WHERE n = 1";
+    check(&[changing], "Over(", &[&STREAMING, &FOUR_TASKS]);
+    check(&[within], "Over(", &[&BATCH, &FOUR_TASKS]);
+    let as_written = "SET 'table.optimizer.hot-key-rewrites.enabled' = 'false';";
+    assert!(
+        !rows(&BATCH, as_written, &format!("EXPLAIN {}", queries[0])).unwrap().concat().contains("Over(")
+    );
 }
 
 #[test]
 fn an_array_joins_by_its_distinct_elements() {
     let both = [
         "SELECT a.id, b.id, b.items FROM t a JOIN u b ON ARRAY_CONTAINS(a.items, b.x) AND a.s <> b.s",
-        "SELECT a.id, b.* FROM t a LEFT JOIN u b ON ARRAY_CONTAINS(b.items, a.x)",
+        "SELECT a.id, b.* FROM t a LEFT JOIN u b ON ARRAY_CONTAINS(b.items, a.x) AND a.s = b.s",
         "SELECT n, b.id FROM (SELECT ARRAY[MAX(x), MIN(k)] AS items, COUNT(*) AS n FROM t GROUP BY s) JOIN (SELECT id, x FROM u) b
          ON ARRAY_CONTAINS(items, x)",
     ];

@@ -10,7 +10,7 @@ use flott_expr::Expr;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use super::decorrelation::running_input;
+use super::decorrelation::running_join;
 use super::properties::{is_by_window, join_below, may_multiply};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, all_of, columns, intern, is_exact, is_safe, predicate, rejects_nulls};
@@ -163,17 +163,18 @@ impl Grouping<'_> {
         Some((gain, Reduced { rel, keys, calls, is_unique }))
     }
 
-    /// The inputs to aggregate, and the new condition if one is aggregated for each row of the other.
-    fn choose(&self, settings: &PlannerSettings) -> Option<([Option<Reduced>; 2], Option<Vec<Expr>>)> {
+    /// The inputs to aggregate, and the whole join if one is aggregated for each row of the other.
+    fn choose(&self, settings: &PlannerSettings) -> Option<([Option<Reduced>; 2], Option<Rel>)> {
         let mut chosen = [None, None];
         for side in [1, 0] {
             if let (calls, keys) = self.needs(side)
                 && keys.is_empty()
                 && self.rel.is_batch
-                && let Some((rel, on)) = running_input(self.rel, self.join, side, &calls, settings)
+                && let Some(join) = running_join(self.rel, self.join, side, &calls, settings)
             {
+                let rel = self.join.inputs[side].clone().group(Vec::new(), calls.clone());
                 chosen[side] = Some(Reduced { rel, keys, calls, is_unique: true });
-                return Some((chosen, Some(on)));
+                return Some((chosen, Some(join)));
             }
         }
         let mut found = Vec::from_iter((0..2).filter_map(|side| Some((side, self.reduced(side, settings)?))));
@@ -190,7 +191,7 @@ impl Grouping<'_> {
     }
 
     /// The join of the chosen inputs, grouped by the keys, with the second step of each part.
-    fn over(&self, chosen: &[Option<Reduced>; 2], on: Option<Vec<Expr>>) -> Option<Rel> {
+    fn over(&self, chosen: &[Option<Reduced>; 2], joined: Option<Rel>) -> Option<Rel> {
         let inputs =
             [0, 1].map(|side| chosen[side].as_ref().map_or(&self.join.inputs[side], |one| &one.rel).clone());
         let width = inputs[0].width();
@@ -238,8 +239,9 @@ impl Grouping<'_> {
         };
         let calls = self.parts.iter().map(second_step).collect::<Option<_>>()?;
         let keys = self.keys.iter().map(|key| moved(key, true)).collect();
-        let on = on.unwrap_or_else(|| self.on.iter().map(|one| moved(one, false)).collect());
-        let join = Rel::regular_join(inputs, self.outer, on).at(self.join.span);
+        let on = || self.on.iter().map(|one| moved(one, false)).collect();
+        let join =
+            joined.unwrap_or_else(|| Rel::regular_join(inputs.clone(), self.outer, on()).at(self.join.span));
         Some(join.group(keys, calls).at(self.rel.span))
     }
 }
@@ -284,8 +286,8 @@ fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let mut grouping = Grouping { rel, join, outer: *outer, on, keys, parts, meets_one: [true; 2] };
     // It holds if it does once the inputs count their distinct values themselves.
     grouping.meets_one = [0, 1].map(|side| grouping.decides_keys(side));
-    let (chosen, on) = grouping.choose(settings)?;
-    let merged = grouping.over(&chosen, on)?;
+    let (chosen, joined) = grouping.choose(settings)?;
+    let merged = grouping.over(&chosen, joined)?;
     let mut project = merged.columns()[..grouping.keys.len()].to_vec();
     for (call, places) in calls.iter().zip(places) {
         project.push(call.combined(&Vec::from_iter(places.iter().map(|at| merged.column(*at)))).ok()?);

@@ -4,6 +4,7 @@ use flott_expr::Expr;
 use flott_table::unnest::Collection;
 use flott_types::Type;
 
+use super::properties::may_multiply;
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, is_exact, is_safe, predicate};
 use crate::logical::{Joining, Op, Rel, Semi, Unnest, of_one_side};
@@ -29,7 +30,7 @@ fn rewrite(rel: &mut Rel) -> Option<()> {
             && of_one_side(sought, width)?.0 != side;
         fits.then_some((at, side, array, sought))
     })?;
-    Joining::of(&rel.inputs, on).keys.is_empty().then_some(())?;
+    (Joining::of(&rel.inputs, on).keys.is_empty() || may_multiply(&rel.inputs, on)).then_some(())?;
     let mut inputs = [0, 1].map(|side| rel.inputs[side].clone());
     let elements = Unnest::new(Expr::call("ARRAY_DISTINCT", vec![array]).ok()?, Collection::Array);
     inputs[side] = inputs[side].take().unnest(elements);

@@ -2,10 +2,10 @@
 //!
 //! A partition's first pair is also the first of its own row. So each row needs only its nearest partner.
 
-use super::decorrelation::nearest_input;
+use super::decorrelation::nearest_join;
 use super::properties::join_below;
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, columns};
+use crate::exprs::columns;
 use crate::logical::{Op, Order, Rel, of_one_side};
 use crate::settings::PlannerSettings;
 
@@ -16,7 +16,6 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let (mut partition, mut order) = (partition.clone(), order.clone());
     let exprs = partition.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr));
     let join = join_below(rel, &mut Vec::from_iter(exprs))?;
-    let Op::Join { outer, .. } = join.op else { return None };
     let width = join.inputs[0].width();
     let (side, _) = of_one_side(&order.first()?.expr, width)?;
     if columns(&partition).iter().any(|at| usize::from(*at >= width) == side) {
@@ -27,13 +26,8 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
         Some(Order { expr, ..*key })
     };
     let order = order.iter().map(own).collect::<Option<Vec<_>>>()?;
-    let (nearest, on) = nearest_input(rel, join, side, &order, settings)?;
-    let mut inputs = [0, 1].map(|side| join.inputs[side].clone());
-    inputs[side] = nearest;
-    let shift = inputs[0].width() - width;
-    let moved = |at: usize| if at < width { at } else { at + shift };
-    let project = join.columns().iter().map(|column| column.remap(moved)).collect();
-    let joined = Rel::regular_join(inputs, outer, on).at(join.span);
+    let joined = nearest_join(rel, join, side, &order, settings)?;
+    let project = joined.columns();
     // On a stream, a nearer row now replaces a pair.
     let mut below = &mut rel.inputs[0];
     while matches!(below.op, Op::Calc { .. }) {

@@ -40,24 +40,26 @@ fn shifted(expr: &Expr) -> (&Expr, i128) {
 }
 
 impl Outer<'_> {
-    /// The upper comparison without its constants, which gives the ascending order, and the frame.
-    pub fn band(&self, conditions: &[Expr]) -> Option<(Comparison, Extent)> {
+    /// Conditions that are keys, a lower limit and an upper one.
+    pub fn both_ends(&self, conditions: &[Expr]) -> Option<[Comparison; 2]> {
         let (keys, others): (Vec<_>, Vec<_>) =
             conditions.iter().cloned().partition(|one| self.key(one).is_some());
         let with = |other: &Expr| self.only_comparison(&[&keys[..], std::slice::from_ref(other)].concat());
         let [one, other] = &others[..] else { return None };
         let mut both = [with(one)?, with(other)?];
         both.sort_by_key(|comparison| comparison.name.starts_with('<'));
+        matches!(both.each_ref().map(|comparison| comparison.name), [">" | ">=", "<" | "<="]).then_some(both)
+    }
+
+    /// The upper comparison without its constants, which gives the ascending order, and the frame.
+    pub fn band(&self, conditions: &[Expr]) -> Option<(Comparison, Extent)> {
+        let both = self.both_ends(conditions)?;
         let [low, high] = both.each_ref().map(|Comparison { inner, outer, .. }| {
             let ((inner, own), (outer, other)) = (shifted(inner), shifted(outer));
             ([inner.clone(), outer.clone()], other - own)
         });
-        let (start, end) = match both.each_ref().map(|comparison| comparison.name) {
-            [first @ (">" | ">="), last @ ("<" | "<=")] => {
-                (low.1 + i128::from(first == ">"), high.1 - i128::from(last == "<"))
-            }
-            _ => return None,
-        };
+        let (start, end) =
+            (low.1 + i128::from(both[0].name == ">"), high.1 - i128::from(both[1].name == "<"));
         let ty = &low.0[0].ty;
         let has_steps =
             ty.is_integer() || matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));

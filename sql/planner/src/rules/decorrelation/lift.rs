@@ -7,6 +7,7 @@ use flott_syntax::located;
 use flott_table::aggregate::{Empty, Function};
 
 use super::outer::{Key, Lifted, NULL_SAFE, Outer, Parameters, computed, equal, shifted};
+use super::running::Probes;
 use crate::exprs::{ExprExt, intern};
 use crate::logical::{Aggregate, Op, Order, Over, Rel, Semi, Unnest, Window, Windowing};
 
@@ -174,7 +175,9 @@ impl Outer<'_> {
     /// Without keys, this lacks the row that aggregates no rows.
     pub fn groups(&self, rel: &Rel, own: &[Expr], calls: &[Aggregate]) -> Result<Lifted> {
         let part = self.lift(&rel.inputs[0])?;
-        if let Some(running) = own.is_empty().then(|| self.running(rel, &part, calls)).flatten() {
+        if let Some(running) =
+            own.is_empty().then(|| self.running(rel, &part, calls, Probes::Values)).flatten()
+        {
             return Ok(running);
         }
         let arguments = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
@@ -212,8 +215,9 @@ impl Outer<'_> {
         order: &[Order],
         limit: Option<usize>,
     ) -> Result<Lifted> {
-        if let Some(nearest) =
-            (own.is_empty() && limit == Some(1)).then(|| self.nearest(rel, &part, order)).flatten()
+        if let Some(nearest) = (own.is_empty() && limit == Some(1))
+            .then(|| self.nearest(rel, &part, order, Probes::Values))
+            .flatten()
         {
             return Ok(nearest);
         }

@@ -15,5 +15,5 @@ mod remove;
 mod running;
 mod value;
 
-pub use paired::{nearest_input, running_input};
+pub use paired::{nearest_join, running_join};
 pub use remove::remove;

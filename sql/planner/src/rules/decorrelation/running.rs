@@ -15,6 +15,15 @@ use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, narrowed_sum};
 
 const WIDE: Type = Type::Decimal(38, 0);
 
+/// What is sorted among the rows.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Probes {
+    /// The distinct values of the parameters. The result is a part of the subquery.
+    Values,
+    /// The outer rows, so that no join follows. The result has their columns first, and no conditions.
+    Rows { is_outer: bool },
+}
+
 /// Rows and probes in one relation.
 struct Merged {
     rel: Rel,
@@ -24,14 +33,25 @@ struct Merged {
     values: Vec<Expr>,
     /// Those of a probe's parameters.
     conditions: Vec<Expr>,
+    /// Those of an outer row, if that is the probe.
+    carried: Option<Vec<Expr>>,
 }
 
 impl Merged {
-    /// The probes, with the results of functions over their frames.
-    fn probes(self, frame: Extent, calls: Vec<Analytic>) -> Lifted {
-        let (width, calls) = (self.rel.width(), calls.into_iter().map(|call| (frame, call)));
-        let rel = self.rel.analyze(Over { calls: calls.collect(), ..self.over }).filter(vec![self.is_probe]);
-        Lifted { columns: rel.columns().split_off(width), rel, conditions: self.conditions }
+    /// The probes, and the results of functions over their frames.
+    fn probes(&self, frame: Extent, calls: Vec<Analytic>) -> (Rel, Vec<Expr>) {
+        let over = Over { calls: calls.into_iter().map(|call| (frame, call)).collect(), ..self.over.clone() };
+        let rel = self.rel.clone().analyze(over).filter(vec![self.is_probe.clone()]);
+        let results = rel.columns().split_off(self.rel.width());
+        (rel, results)
+    }
+
+    fn finished(self, rel: Rel, mut columns: Vec<Expr>) -> Lifted {
+        let rel = computed(rel, &mut columns);
+        match self.carried {
+            Some(carried) => Lifted { rel, columns: [carried, columns].concat(), conditions: Vec::new() },
+            None => Lifted { rel, columns, conditions: self.conditions },
+        }
     }
 }
 
@@ -56,10 +76,38 @@ impl Outer<'_> {
         self.only_comparison(&part.conditions).filter(|comparison| self.may_sort(rel, part, comparison))
     }
 
-    fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>) -> Option<Merged> {
+    /// The same in the direction that `first` orders, and a limit on the distance, if there is one.
+    fn prefix_within(
+        &self,
+        rel: &Rel,
+        part: &Lifted,
+        first: &Order,
+    ) -> Option<(Comparison, Option<Comparison>)> {
+        if let Some(prefix) = self.prefix(rel, part) {
+            return Some((prefix, None));
+        }
+        let [low, high] = self.both_ends(&part.conditions).filter(|_| self.settings.avoids_pairs())?;
+        let (near, far) = if first.descending { (high, low) } else { (low, high) };
+        (near.inner == far.inner && is_safe(&far.outer) && self.may_sort(rel, part, &near))
+            .then_some((near, Some(far)))
+    }
+
+    fn merged(
+        &self,
+        part: &Lifted,
+        comparison: &Comparison,
+        values: Vec<Expr>,
+        kind: Probes,
+    ) -> Option<Merged> {
         let Comparison { keys, name, inner, outer, .. } = comparison;
-        let domain = self.domain(&self.parameters(&part.conditions)).ok()?;
-        let of_domain = |expr: &Expr| self.substituted(expr, &domain.conditions);
+        let domain = match kind {
+            Probes::Values => self.domain(&self.parameters(&part.conditions)).ok()?,
+            Probes::Rows { .. } => {
+                Lifted { rel: self.rows.clone(), columns: self.rows.columns(), conditions: Vec::new() }
+            }
+        };
+        let of_domain =
+            |expr: &Expr| self.substituted(expr, &domain.conditions).replace(&mut |part| self.value_of(part));
         let mut probes = Vec::from_iter(keys.iter().map(|key| &key.outer).chain([outer]).map(of_domain));
         let mut rows = Vec::from_iter(keys.iter().map(|key| &key.inner).chain([inner]).cloned());
         probes.push(Expr::null(Type::Boolean));
@@ -69,6 +117,8 @@ impl Outer<'_> {
             let column = Expr::column(intern(&mut probes, of_domain(&parameter)), parameter.ty.clone());
             conditions.push(equal(NULL_SAFE, column, parameter));
         }
+        let carry = |column: &Expr| Expr::column(intern(&mut probes, column.clone()), column.ty.clone());
+        let carried = (kind != Probes::Values).then(|| domain.columns.iter().map(carry).collect());
         rows.extend(probes[rows.len()..].iter().map(|probe| Expr::null(probe.ty.clone())));
         let first_value = probes.len();
         probes.extend(values.iter().map(|value| Expr::null(value.ty.clone())));
@@ -88,15 +138,23 @@ impl Outer<'_> {
             Order { expr: marker.clone(), descending: false, nulls_first: !name.ends_with('=') },
         ];
         let is_probe = predicate("IS NULL", vec![marker]);
-        Some(Merged { rel, over: Over { partition, order, calls: Vec::new() }, is_probe, values, conditions })
+        Some(Merged {
+            rel,
+            over: Over { partition, order, calls: Vec::new() },
+            is_probe,
+            values,
+            conditions,
+            carried,
+        })
     }
 
     /// The aggregates of `rel`, which has no keys, for each value of the parameters.
-    pub fn running(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate]) -> Option<Lifted> {
+    pub fn running(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
         // A new row would change the results of all earlier rows, and not only those of the probes.
         let prefix = self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'));
         let (comparison, frame) = prefix.map(|prefix| (prefix, Extent::RUNNING)).or_else(|| {
-            let band = self.band(&part.conditions).filter(|_| self.settings.uses_batch_operators());
+            let is_allowed = self.settings.uses_batch_operators() && self.settings.avoids_pairs();
+            let band = self.band(&part.conditions).filter(|_| is_allowed);
             band.filter(|(comparison, _)| self.may_sort(rel, part, comparison))
         })?;
         let (mut values, mut wide) = (Vec::new(), Vec::new());
@@ -116,25 +174,26 @@ impl Outer<'_> {
             }
             wide.push(call);
         }
-        let mut merged = self.merged(part, &comparison, values)?;
+        let mut merged = self.merged(part, &comparison, values, kind)?;
         if frame != Extent::RUNNING {
             merged.over.order.truncate(1);
         }
         wide.iter_mut().flat_map(Aggregate::exprs_mut).for_each(|expr| *expr = expr.inline(&merged.values));
-        let Lifted { rel, columns, conditions } =
-            merged.probes(frame, wide.into_iter().map(Analytic::Aggregate).collect());
+        let (rel, results) = merged.probes(frame, wide.into_iter().map(Analytic::Aggregate).collect());
         let narrowed =
-            columns.into_iter().zip(calls).map(|(result, call)| narrowed_sum(result, &call.ty).ok());
-        let mut columns: Vec<Expr> = narrowed.collect::<Option<_>>()?;
-        Some(Lifted { rel: computed(rel, &mut columns), columns, conditions })
+            results.into_iter().zip(calls).map(|(result, call)| narrowed_sum(result, &call.ty).ok());
+        Some(merged.finished(rel, narrowed.collect::<Option<_>>()?))
     }
 
     /// The first row of a rank whose order starts at the outer value, with its number.
-    pub fn nearest(&self, rel: &Rel, part: &Lifted, order: &[Order]) -> Option<Lifted> {
-        let (Some(comparison), [first, ties @ ..]) = (self.prefix(rel, part), order) else { return None };
+    pub fn nearest(&self, rel: &Rel, part: &Lifted, order: &[Order], kind: Probes) -> Option<Lifted> {
+        let (first, ties) = order.split_first()?;
+        let (comparison, far) = self.prefix_within(rel, part, first)?;
         let ties = Vec::from_iter(ties.iter().map(|key| (self.local(part, &key.expr), key)));
         let values = ties.iter().map(|(value, _)| value).chain(&part.columns).cloned();
-        let values = Vec::from_iter(values.chain([Expr::boolean(true)]));
+        let values = Vec::from_iter(
+            values.chain(far.iter().map(|far| far.inner.clone())).chain([Expr::boolean(true)]),
+        );
         let is_plain = |value: &Expr| !self.is_read_by(value) && is_safe(value);
         if self.local(part, &first.expr) != comparison.inner
             || first.descending != comparison.name.starts_with('<')
@@ -142,7 +201,7 @@ impl Outer<'_> {
         {
             return None;
         }
-        let mut merged = self.merged(part, &comparison, values)?;
+        let mut merged = self.merged(part, &comparison, values, kind)?;
         let read = merged.values.split_off(ties.len());
         let reversed = |(expr, (_, key)): (Expr, (Expr, &Order))| Order {
             expr,
@@ -153,10 +212,21 @@ impl Outer<'_> {
         let is_row = read.last().cloned();
         let last =
             |value| Analytic::Value { pick: Pick::Last, value, filter: is_row.clone(), skips_nulls: false };
-        let Lifted { rel, mut columns, conditions } =
-            merged.probes(Extent::RUNNING, read.into_iter().map(last).collect());
-        let rel = rel.filter(Vec::from_iter(columns.pop()));
+        let (mut rel, mut columns) = merged.probes(Extent::RUNNING, read.into_iter().map(last).collect());
+        let mut is_found = columns.pop()?;
+        if let Some(far) = &far {
+            // If the nearest row is too far, all are.
+            is_found = self.substituted(&far.of(columns.pop()?), &merged.conditions);
+        }
+        if kind != (Probes::Rows { is_outer: true }) {
+            rel = rel.filter(vec![is_found]);
+        } else if far.is_some() {
+            let if_found = |value: Expr| {
+                Expr::call("CASE", vec![is_found.clone(), value.clone(), Expr::null(value.ty)]).ok()
+            };
+            columns = columns.into_iter().map(if_found).collect::<Option<_>>()?;
+        }
         columns.push(Expr::bigint(1));
-        Some(Lifted { rel: computed(rel, &mut columns), columns, conditions })
+        Some(merged.finished(rel, columns))
     }
 }

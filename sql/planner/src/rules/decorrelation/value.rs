@@ -7,8 +7,9 @@ use flott_types::Type;
 
 use super::lift::or_of_no_rows;
 use super::outer::{Lifted, Outer, computed, shifted};
+use super::running::Probes;
 use crate::exprs::{ExprExt, all_of};
-use crate::logical::{Aggregate, Op, Rel, Unnest};
+use crate::logical::{Aggregate, Op, Rel, Unnest, has_parameter};
 
 /// Whether it is the row of an aggregate without keys, which is always there.
 pub fn has_one_row(rel: &Rel) -> bool {
@@ -77,7 +78,10 @@ impl Outer<'_> {
             }
         };
         // What follows the aggregate is computed after the join, so that it also sees the outer rows without a group.
-        let (joined, results) = self.attached(left, self.groups(below, &[], calls)?)?;
+        let (joined, results) = match self.running_within(&left, below, calls)? {
+            Some(both) => both,
+            None => self.attached(left, self.groups(below, &[], calls)?)?,
+        };
         let results = or_of_no_rows(results, calls)?;
         let value = match all_of(&filter) {
             Some(filter) => Expr::call("CASE", vec![filter, project[0].clone(), Expr::null(Type::Null)])?,
@@ -88,6 +92,24 @@ impl Outer<'_> {
             None => self.value_of(part),
         });
         Ok((joined, value))
+    }
+
+    /// `left` with the results of a running aggregate, without a join. Also returns their columns.
+    fn running_within(
+        &self,
+        left: &Rel,
+        group: &Rel,
+        calls: &[Aggregate],
+    ) -> Result<Option<(Rel, Vec<Expr>)>> {
+        if !self.settings.uses_batch_operators() || left.has_expr(&has_parameter) {
+            return Ok(None);
+        }
+        let (outer, part) = (Outer { rows: left, ..*self }, self.lift(&group.inputs[0])?);
+        Ok(outer.running(group, &part, calls, Probes::Rows { is_outer: true }).map(|found| {
+            let rel = found.rel.project(found.columns);
+            let results = rel.columns().split_off(left.width());
+            (rel, results)
+        }))
     }
 
     /// Joins a subquery that has at most one row for each of `left`. Also returns its columns.
