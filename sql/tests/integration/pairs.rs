@@ -264,3 +264,23 @@ fn an_empty_subquery_computes_no_comparison() {
     let query = "SELECT id FROM t a WHERE EXISTS (SELECT * FROM u b WHERE b.x > 100 AND b.x > 10 / a.x)";
     assert_eq!(rows(&STREAMING, "", query).unwrap().len(), 1);
 }
+
+#[test]
+fn a_value_also_varies_behind_an_aggregate_a_window_function_or_unnest() {
+    let outer = [
+        "SELECT id, MAX(RAND_INTEGER(100)) AS n FROM t GROUP BY id",
+        "SELECT MAX(RAND_INTEGER(100)) OVER (PARTITION BY id) AS n FROM t",
+        "SELECT n FROM t, UNNEST(ARRAY[RAND_INTEGER(100)]) AS e (n)",
+    ];
+    for outer in outer {
+        let query = format!("SELECT (SELECT COUNT(*) FROM u b WHERE b.id + b.x <> a.n) FROM ({outer}) a");
+        assert!(rows(&BATCH, "", &query).unwrap_err().contains("an outer value of RAND()"), "{outer}");
+    }
+}
+
+#[test]
+fn a_filter_that_is_null_still_guards_its_argument() {
+    let query = "SELECT COUNT(6 / a.x) FILTER (WHERE NULLIF(a.x, 0) > 0), AVG(6 / a.x) FILTER (WHERE NULLIF(a.x, 0) > 0)
+        FROM t a JOIN u b ON a.k = b.k";
+    check(&[query], "Aggregate(key=[k]", &[&BATCH]);
+}

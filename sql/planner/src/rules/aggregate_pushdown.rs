@@ -13,7 +13,7 @@ use flott_types::Type;
 use super::decorrelation::running_join;
 use super::properties::{is_by_window, join_below, may_multiply};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, all_of, columns, intern, is_exact, is_safe, predicate, rejects_nulls};
+use crate::exprs::{ExprExt, columns, intern, is_exact, is_safe, predicate, rejects_nulls};
 use crate::logical::{Aggregate, Joining, Op, Rel, of_one_side};
 use crate::settings::PlannerSettings;
 
@@ -256,8 +256,14 @@ fn weighted(call: Aggregate, weight: Expr) -> Option<Aggregate> {
     match (call.function, &call.argument) {
         _ if call.ignores_copies() => Some(call),
         (Function::Count, argument) => {
-            let known = argument.iter().map(|value| predicate("IS NOT NULL", vec![value.clone()]));
-            let filter = all_of(&Vec::from_iter(call.filter.iter().cloned().chain(known)));
+            let known = argument.as_ref().map(|value| predicate("IS NOT NULL", vec![value.clone()]));
+            let filter = match (call.filter.clone(), known) {
+                // `AND` would compute the argument where the filter is NULL.
+                (Some(filter), Some(known)) => {
+                    Some(Expr::call("CASE", vec![filter, known, Expr::boolean(false)]).ok()?)
+                }
+                (filter, known) => filter.or(known),
+            };
             Some(Aggregate { filter, ..call.merging(weight) })
         }
         (_, argument) => {

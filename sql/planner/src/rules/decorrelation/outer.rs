@@ -8,7 +8,7 @@ use flott_syntax::{Span, located};
 use flott_types::Type;
 
 use crate::exprs::{ExprExt, columns, conjuncts, intern, only_overflows, predicate};
-use crate::logical::{Op, Rel, as_parameter, has_parameter, of_one_side};
+use crate::logical::{Op, Over, Rel, as_parameter, has_parameter, of_one_side};
 use crate::rules::or_factoring::factor;
 use crate::settings::PlannerSettings;
 
@@ -123,9 +123,16 @@ fn varies(rel: &Rel, column: usize) -> bool {
     };
     let width = rel.inputs.first().map_or(0, Rel::width);
     match &rel.op {
-        Op::Calc { project: exprs, .. } | Op::Group { keys: exprs, .. } => {
-            exprs.get(column).is_some_and(computes)
+        Op::Calc { project, .. } => computes(&project[column]),
+        Op::Group { keys, calls } => match column.checked_sub(keys.len()) {
+            None => computes(&keys[column]),
+            Some(at) => calls[at].argument.iter().chain(&calls[at].filter).any(computes),
+        },
+        Op::Over(over) if column >= width => {
+            let calls = vec![over.calls[column - width].clone()];
+            Over { partition: Vec::new(), order: Vec::new(), calls }.exprs().into_iter().any(computes)
         }
+        Op::Unnest(unnest) if column >= width => computes(&unnest.value),
         Op::Union => rel.inputs.iter().any(|input| varies(input, column)),
         Op::Join { .. } | Op::Temporal(_) if column >= width => varies(&rel.inputs[1], column - width),
         Op::Match(_) | Op::Stream(_) => false,
