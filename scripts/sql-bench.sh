@@ -2,6 +2,7 @@
 # SQL on stored input, beside Apache Flink and DuckDB. Needs Linux, Python 3.10 with pip, and a JDK 17 for Flink.
 #
 #   scripts/sql-bench.sh streams                  jobs as people write them, beside Flink at its fastest
+#   scripts/sql-bench.sh circuits                 three of those jobs, beside hand-built circuits of the dbsp crate
 #   scripts/sql-bench.sh network                  those jobs on two workers, against one process
 #   scripts/sql-bench.sh cliffs --seconds 10      random queries whose cost grows faster than their work
 #   scripts/sql-bench.sh everyday                 ordinary queries that invite such growth

@@ -154,7 +154,7 @@ FEATURES=(kafka avro protobuf columnar clickhouse elasticsearch hbase hive icebe
 # With the optional features and our own benchmarks, so that they keep building.
 ALL_FEATURES=$(printf 'flott/%s,' "${FEATURES[@]}")flott-benches/kafka,flott-tests/secure-stores,flott-tests/other-versions
 
-step_format() { ! has_cargo fmt || cargo fmt --all --check; }
+step_format() { ! has_cargo fmt || { cargo fmt --all --check && cargo fmt --check --manifest-path benches/circuits/Cargo.toml; }; }
 step_lint() {
   local scripts
   if has_tool shellcheck shellcheck shellcheck; then
@@ -232,7 +232,11 @@ step_versions() {
   done
   cat "$work/versions"
 }
-step_peers() { ! has_cargo clippy || cargo clippy --locked --quiet -p flott-benches --features peers,libraries --bench peers --bench libraries -- --deny warnings; }
+step_peers() {
+  has_cargo clippy || return 0
+  cargo clippy --locked --quiet -p flott-benches --features peers,libraries --bench peers --bench libraries -- --deny warnings
+  cargo clippy --locked --quiet --manifest-path benches/circuits/Cargo.toml -- --deny warnings
+}
 step_kubernetes() {
   install_for_tests containerd runc containernetworking-plugins iproute2 dnsmasq-base
   cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}"

@@ -1,6 +1,7 @@
 """SQL on stored input: Flott beside Apache Flink and DuckDB, in CPU-seconds. Each has one task or thread, unless a suite says otherwise.
 
   streams   27 jobs as people write them, beside Flink at its fastest; their final tables are compared with DuckDB's
+  circuits  three of those over changes, beside hand-built circuits of the dbsp crate
   network   those jobs on two workers, against one process with two tasks; both take a checkpoint a second
   cliffs    random queries whose cost grows faster than their work, with even keys, a hot key, a small budget, and in batch mode
   everyday  ordinary queries that invite such growth, on 30,000 rows and on ten times as many
@@ -39,6 +40,7 @@ from pathlib import Path
 from statistics import geometric_mean, median
 from subprocess import check_output
 
+import circuits
 import cliffs
 import everyday
 import expiry
@@ -156,6 +158,23 @@ class Bench:
                 self.fail(job.name, failure)
         if ratios:
             print(f"\n{len(ratios)} streams: {geometric_mean(ratios):.1f} times Flink in the geometric mean, at least {min(ratios):.1f}.")
+
+    def circuits(self) -> None:
+        tenth, folder = (streams.generate(self.args.data, self.args.scale / part) for part in (10, 1))
+        peer = circuits.Circuits.build(self.args.data)
+        heading("work", "Flott", *(f"dbsp, {step:,} changes a step" for step in circuits.STEPS), "ratio to the fastest")
+        for job in (job for job in streams.JOBS if job.name in circuits.JOBS and self.wants(job.name)):
+            try:
+                streams.check(job, tenth, self.flott, {})
+                peer.check(job, tenth)
+                runs = [
+                    [self.flott.run(streams.script(job, folder), {})[0].cpu, *(peer.cpu(job, folder, step) for step in circuits.STEPS)]
+                    for _ in range(self.args.runs)
+                ]
+                ours, *theirs = map(median, zip(*runs, strict=True))
+                row(job.title, ours, *theirs, min(theirs) / ours)
+            except Failure as failure:
+                self.fail(job.name, failure)
 
     def network(self) -> None:
         folder, ratios = streams.generate(self.args.data, self.args.scale), []
@@ -387,7 +406,7 @@ def main() -> bool:
     add("--queries", type=Path, metavar="DIR", help="the query files of patterns, tpch, tpcds or nexmark")
     add("--scale", type=float, default=1, help="the scale factor, or millions of rows; default: 1")
     add("--only", help=f"queries such as q4,q9, jobs of streams.py, ways of cliffs.py, or of {','.join(one.name for one in shop.SHAPES)}")
-    add("--runs", type=int, default=3, help="the cheapest run counts, in streams, network and everyday the median; default: 3")
+    add("--runs", type=int, default=3, help="the cheapest run counts, in streams, circuits, network and everyday the median; default: 3")
     add("--backends", default="hashmap,rocksdb", help="of Flink, in streams; default: hashmap,rocksdb")
     add("--seeds", type=int, nargs=2, default=[0, 500], metavar=("FIRST", "END"), help="of cliffs; default: 0 500")
     add("--seconds", type=float, default=300, help="Flott's time limit; default: 300")
