@@ -163,12 +163,17 @@ pub fn widens(from: &Type, to: &Type) -> bool {
     }
 }
 
+/// The value under the casts, from one type to another, that pass a test.
+pub fn without_casts(expr: &Expr, test: fn(&Type, &Type) -> bool) -> &Expr {
+    match expr.as_call() {
+        Some(("CAST", [value])) if test(&value.ty, &expr.ty) => without_casts(value, test),
+        _ => expr,
+    }
+}
+
 /// The column under casts that keep its values apart and in order.
 pub fn widened_column(expr: &Expr) -> Option<&Expr> {
-    match expr.as_call() {
-        Some(("CAST", [value])) if widens(&value.ty, &expr.ty) => widened_column(value),
-        _ => expr.as_column().map(|_| expr),
-    }
+    Some(without_casts(expr, widens)).filter(|value| value.as_column().is_some())
 }
 
 /// Undoes a cast. A value that no cast gives becomes null, or another value.

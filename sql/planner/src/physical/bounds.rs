@@ -4,9 +4,10 @@
 
 use std::sync::Arc;
 
+use arrow_array::builder::BinaryViewBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
-use arrow_array::{Array, ArrayRef, BinaryViewArray, Float64Array};
+use arrow_array::{Array, ArrayRef, Float64Array};
 use arrow_buffer::ScalarBuffer;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
@@ -14,7 +15,7 @@ use flott_schema::Result;
 use flott_types::{Type, ZoneId};
 
 use super::inequality::Inequality;
-use crate::exprs::{ExprExt, columns, conjuncts, inequalities, is_constant, widens};
+use crate::exprs::{ExprExt, columns, conjuncts, inequalities, is_constant, widens, without_casts};
 use crate::logical::of_one_side;
 
 /// Of the inequalities in one direction, so many are looked at.
@@ -114,14 +115,17 @@ impl Bound {
 
 /// The least text with each prefix, or bytes above all such texts.
 fn limits_of_prefixes(prefixes: &ArrayRef, are_patterns: bool, is_upper: bool) -> Option<ArrayRef> {
-    let limit = |prefix: &str| {
-        let end = prefix.find(['%', '_', '\\']).filter(|_| are_patterns).unwrap_or(prefix.len());
-        // No text has this byte.
-        Vec::from_iter(prefix.bytes().take(end).chain(is_upper.then_some(0xff)))
-    };
-    Some(Arc::new(BinaryViewArray::from_iter(
-        prefixes.as_string_view_opt()?.iter().map(|prefix| prefix.map(limit)),
-    )))
+    let (mut limits, mut limit) = (BinaryViewBuilder::with_capacity(prefixes.len()), Vec::new());
+    for prefix in prefixes.as_string_view_opt()? {
+        limits.append_option(prefix.map(|prefix| {
+            let end = prefix.find(['%', '_', '\\']).filter(|_| are_patterns).unwrap_or(prefix.len());
+            prefix.as_bytes()[..end].clone_into(&mut limit);
+            // No text has this byte.
+            limit.extend(is_upper.then_some(0xff));
+            &limit
+        }));
+    }
+    Some(Arc::new(limits.finish()))
 }
 
 fn doubles(values: &ArrayRef, ty: &Type) -> Option<Float64Array> {
@@ -155,23 +159,17 @@ fn number(constant: &Expr, zone: ZoneId) -> Option<f64> {
     doubles(&row.columns()[0], &Type::Double)?.iter().next()?.filter(|number| number.is_finite())
 }
 
-fn without_casts(value: &Expr) -> &Expr {
-    match value.as_call() {
-        Some(("CAST", [inner]))
-            if widens(&inner.ty, &value.ty) || inner.ty.is_numeric() && value.ty == Type::Double =>
-        {
-            without_casts(inner)
-        }
-        _ => value,
-    }
+/// The slack covers the rounding of a cast to a double.
+fn before_casts(value: &Expr) -> &Expr {
+    without_casts(value, |from, to| widens(from, to) || from.is_numeric() && *to == Type::Double)
 }
 
 /// For `one - other <= most`: both operands, and how much larger `one` can be.
 fn difference(value: &Expr, most: f64) -> Option<([Expr; 2], f64)> {
     let scale = |ty: &Type| if let Type::Decimal(_, scale) = ty { *scale } else { 0 };
-    match without_casts(value).as_call()? {
+    match before_casts(value).as_call()? {
         ("-", [one, other]) if one.ty.is_numeric() && other.ty.is_numeric() => {
-            let ty = &without_casts(value).ty;
+            let ty = &before_casts(value).ty;
             let is_rounded = match ty {
                 Type::Decimal(..) => scale(ty) < scale(&one.ty).max(scale(&other.ty)),
                 _ => *ty == Type::Float && one.ty != other.ty,
@@ -201,7 +199,7 @@ fn distances(condition: &Expr, left_width: usize, zone: ZoneId) -> Vec<Implied> 
     let swapped = |([one, other], slack): ([Expr; 2], f64)| ([other, one], slack);
     let mut limits = Vec::new();
     for (small, large, _) in inequalities(condition) {
-        match (number(small, zone), number(large, zone), without_casts(small).as_call()) {
+        match (number(small, zone), number(large, zone), before_casts(small).as_call()) {
             (_, Some(most), Some(("ABS", [value]))) => {
                 limits.extend(difference(value, most).into_iter().flat_map(|one| [one.clone(), swapped(one)]))
             }

@@ -3,7 +3,9 @@
 use flott_expr::Expr;
 
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, conjuncts, disjuncts, is_constant, is_exact, is_safe, predicate, widens};
+use crate::exprs::{
+    ExprExt, conjuncts, disjuncts, is_constant, is_exact, is_safe, predicate, widens, without_casts,
+};
 use crate::logical::{Op, Rel, has_parameter};
 
 /// It must run before subqueries are removed.
@@ -12,15 +14,11 @@ pub const RULE: Rewrite = Rewrite::Nodes(rewrite);
 /// Each branch is compared with all others.
 const BRANCHES_MAX: usize = 64;
 
-fn without_casts(value: &Expr) -> &Expr {
-    match value.as_call() {
-        Some(("CAST", [inner])) if widens(&inner.ty, &value.ty) => without_casts(inner),
-        _ => value,
-    }
-}
-
 fn are_both_null(branch: &Expr, operands: &[Expr]) -> bool {
-    let tests = |test: &Expr, operand: &Expr| matches!(test.as_call(), Some(("IS NULL", [value])) if without_casts(value) == without_casts(operand));
+    let tests = |test: &Expr, operand: &Expr| match test.as_call() {
+        Some(("IS NULL", [value])) => without_casts(value, widens) == without_casts(operand, widens),
+        _ => false,
+    };
     matches!((&conjuncts(branch)[..], operands), ([first, second], [one, other])
         if tests(first, one) && tests(second, other) || tests(first, other) && tests(second, one))
 }
