@@ -82,6 +82,7 @@ QUERIES = [
         "batch",
         f"SELECT a.k, COUNT(DISTINCT a.s) AS one, COUNT(DISTINCT b.s) AS other FROM {PAIRS} GROUP BY a.k",
     ),
+    ("the same for an average of the other rows", "batch", "SELECT k, (SELECT AVG(n) FROM t0 WHERE k = a.k AND ts <> a.ts) AS n FROM t0 a"),
     ("the same for a running total by a join", "batch", f"SELECT a.ts, SUM(b.n) AS n FROM {PAIRS} AND b.ts <= a.ts GROUP BY a.ts"),
     (
         "the same for a subquery that counts the last day",

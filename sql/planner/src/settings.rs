@@ -120,6 +120,9 @@ pub struct PlannerSettings {
     /// `OR` that is not one of equalities alone.
     #[serde(default = "in_older_plans")]
     pub has_former_pairs: bool,
+    /// Computes the outer rows of a subquery twice, even if the copies may differ.
+    #[serde(default = "in_older_plans")]
+    pub has_former_outer_rows: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -179,6 +182,10 @@ impl PlannerSettings {
         is_on && self.expands_disjunctions() && self.has(Feature::Optimizer)
     }
 
+    pub(crate) fn spools_outer_rows(&self) -> bool {
+        !self.has_former_outer_rows && !self.has_former_changes && self.has(Feature::StrictHints)
+    }
+
     pub(crate) fn limits_ranks(&self) -> bool {
         !self.has_former_ranks && self.has(Feature::Optimizer)
     }
@@ -216,6 +223,7 @@ impl PlannerSettings {
             has_former_inequalities,
             has_former_ranks,
             has_former_conditions,
+            has_former_outer_rows,
             ..
         } = other;
         PlannerSettings {
@@ -228,6 +236,7 @@ impl PlannerSettings {
             has_former_inequalities,
             has_former_ranks,
             has_former_conditions,
+            has_former_outer_rows,
             has_former_disjunctions: !other.expands_disjunctions(),
             has_former_prefixes: !other.accumulates_subqueries(),
             has_former_pairs: !other.avoids_pairs(),

@@ -163,6 +163,30 @@ fn an_aggregate_of_earlier_or_near_partners_is_one_pass() {
 }
 
 #[test]
+fn an_aggregate_of_the_rows_with_another_value_is_two_passes() {
+    let mut queries = Vec::new();
+    for condition in
+        ["b.k = a.k AND b.id <> a.id", "a.x <> b.x AND b.k IS NOT DISTINCT FROM a.k", "b.s <> a.s"]
+    {
+        for call in [
+            "COUNT(*)",
+            "SUM(b.x)",
+            "AVG(b.x)",
+            "AVG(b.m)",
+            "SUM(b.d)",
+            "MIN(b.s)",
+            "MAX(b.ts) FILTER (WHERE b.x > 0)",
+        ] {
+            queries.push(format!("SELECT id, (SELECT {call} FROM u b WHERE {condition}) FROM t a"));
+            for join in &JOINS[..2] {
+                queries.push(format!("SELECT a.id, {call} FROM t a {join} u b ON {condition} GROUP BY a.id"));
+            }
+        }
+    }
+    check(&queries, "Over", &[&BATCH]);
+}
+
+#[test]
 fn the_first_pair_of_a_row_is_its_nearest_partner() {
     let forms = [
         ("t a JOIN u b ON a.k = b.k AND b.ts <= a.ts", "a.id ORDER BY b.ts DESC, b.id"),
@@ -244,37 +268,56 @@ fn exists_with_an_inequality_over_inserts_gives_inserts() {
 }
 
 #[test]
-fn an_outer_value_that_varies_is_computed_once_or_refused() {
-    let query = |condition: &str| {
-        format!(
-            "SELECT COUNT(*) FROM (SELECT CAST(RAND_INTEGER(100) AS BIGINT) AS n FROM t) a
-             WHERE 0 < (SELECT COUNT(*) FROM (SELECT id, x FROM t UNION ALL SELECT id, x FROM u) b WHERE {condition})"
-        )
-    };
-    for way in [&BATCH, &STREAMING] {
-        assert_eq!(rows(way, "", &query("b.id = a.n AND (a.n >= 0 OR b.x > 3)")).unwrap()[1], "122");
-        for condition in ["b.id <= a.n", "b.id + b.x <> a.n"] {
-            assert!(rows(way, "", &query(condition)).unwrap_err().contains("an outer value of RAND()"));
-        }
-    }
-}
-
-#[test]
 fn an_empty_subquery_computes_no_comparison() {
     let query = "SELECT id FROM t a WHERE EXISTS (SELECT * FROM u b WHERE b.x > 100 AND b.x > 10 / a.x)";
     assert_eq!(rows(&STREAMING, "", query).unwrap().len(), 1);
 }
 
+/// Each has an `n` from 0 to 99 that a second copy would compute anew.
+const VARYING: [&str; 7] = [
+    "SELECT RAND_INTEGER(100) AS n FROM t",
+    "SELECT id, MAX(RAND_INTEGER(100)) AS n FROM t GROUP BY id",
+    "SELECT MAX(RAND_INTEGER(100)) OVER (PARTITION BY id) AS n FROM t",
+    "SELECT n FROM t, UNNEST(ARRAY[RAND_INTEGER(100)]) AS e (n)",
+    "SELECT MOD(SUM(id), 100) AS n FROM t GROUP BY RAND_INTEGER(20)",
+    "SELECT MOD(SUM(id), 100) AS n FROM t WHERE RAND() < 0.5 GROUP BY k",
+    "SELECT MOD(id * ROW_NUMBER() OVER (PARTITION BY k ORDER BY RAND()), 100) AS n FROM t",
+];
+
 #[test]
-fn a_value_also_varies_behind_an_aggregate_a_window_function_or_unnest() {
-    let outer = [
-        "SELECT id, MAX(RAND_INTEGER(100)) AS n FROM t GROUP BY id",
-        "SELECT MAX(RAND_INTEGER(100)) OVER (PARTITION BY id) AS n FROM t",
-        "SELECT n FROM t, UNNEST(ARRAY[RAND_INTEGER(100)]) AS e (n)",
+fn an_outer_value_that_varies_is_computed_once() {
+    // `numbers` has 0 to 99, so each subquery gives `n` back.
+    let subqueries = [
+        "(SELECT COUNT(*) FROM numbers b WHERE b.v < a.n)",
+        "(SELECT MAX(b.v) FROM numbers b WHERE b.v + a.n <= 2 * a.n)",
+        "CASE WHEN EXISTS (SELECT * FROM numbers b WHERE b.v + a.n = 99) THEN n END",
+        "(SELECT MAX((SELECT COUNT(*) FROM numbers c WHERE c.v + b.r < a.n + b.r))
+            FROM (SELECT RAND_INTEGER(1000) AS r FROM numbers WHERE v < 2 + a.n / 50) b)",
     ];
-    for outer in outer {
-        let query = format!("SELECT (SELECT COUNT(*) FROM u b WHERE b.id + b.x <> a.n) FROM ({outer}) a");
-        assert!(rows(&BATCH, "", &query).unwrap_err().contains("an outer value of RAND()"), "{outer}");
+    let digits = "(VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9))";
+    let numbers =
+        format!("CREATE VIEW numbers AS SELECT 10 * x + y AS v FROM {digits} p (x), {digits} q (y);");
+    let is_wrong = subqueries.map(|subquery| format!("{subquery} IS DISTINCT FROM n")).join(" OR ");
+    for outer in VARYING {
+        let query = format!(
+            "SELECT COUNT(*) > 0, COUNT(*) FILTER (WHERE is_wrong) FROM (SELECT {is_wrong} AS is_wrong FROM ({outer}) a)"
+        );
+        for way in [&BATCH, &STREAMING, &FOUR_TASKS] {
+            assert_eq!(rows(way, &numbers, &query).unwrap()[1], "TRUE | 0", "{outer}");
+        }
+    }
+}
+
+#[test]
+fn today_s_date_and_a_sum_of_floats_are_computed_once_for_a_subquery() {
+    let outer = [
+        ("SELECT id, CURRENT_DATE AS v FROM t", "b.`day` < a.v"),
+        ("SELECT k, SUM(d) AS v, MAX(x) FROM t GROUP BY k", "b.d < a.v"),
+    ];
+    for (outer, condition) in outer {
+        let query =
+            format!("SELECT *, (SELECT COUNT(DISTINCT s) FROM u b WHERE {condition}) FROM ({outer}) a");
+        check(&[&query], "Spool(", &[&BATCH, &STREAMING]);
     }
 }
 

@@ -29,7 +29,7 @@ const HASHMAP: Way =
     Way { name: "hashmap, 2 to 1 task", tasks: 1, more: "SET 'state.backend.type' = 'hashmap';", ..ROCKSDB };
 
 /// Each gives two integers and a string.
-const QUERIES: [&str; 25] = [
+const QUERIES: [&str; 28] = [
     "SELECT k, SUM(n) + AVG(n), MAX(s) FROM t GROUP BY k",
     "SELECT COUNT(DISTINCT k), COUNT(DISTINCT n) FILTER (WHERE k < 20), s FROM t GROUP BY s",
     "SELECT MOD(total, 7), MIN(total), MAX(s) FROM totals GROUP BY MOD(total, 7)",
@@ -70,6 +70,12 @@ const QUERIES: [&str; 25] = [
      GROUP BY window_start, window_end, ROLLUP (s)",
     "SELECT id, n, s FROM t WHERE id > (SELECT AVG(id) FROM t)",
     "SELECT k, total, s FROM totals WHERE total <= (SELECT AVG(total) FROM totals)",
+    "SELECT id, (SELECT COUNT(*) FROM t b WHERE b.k = a.k AND b.n + a.r < a.n + a.r), s
+     FROM (SELECT *, RAND_INTEGER(1000) AS r FROM t) a",
+    "SELECT id, n, s FROM (SELECT a.id, b.n, b.s, ROW_NUMBER() OVER (PARTITION BY a.id ORDER BY b.ts DESC) AS rn
+       FROM t a JOIN t b ON a.k = b.k AND b.ts < a.ts) WHERE rn = 1",
+    "SELECT a.id, b.id, a.s FROM t a JOIN t b ON a.k = b.k AND (a.n = b.n OR a.id = b.n)
+     WHERE EXISTS (SELECT * FROM t c WHERE c.k = a.k AND c.n > a.n)",
 ];
 
 /// A query, and replacements in it after which its state would mean something else.

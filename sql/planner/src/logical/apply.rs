@@ -57,7 +57,7 @@ impl Rel {
             Op::Values(rows) => rows.len() <= 1,
             Op::Group { keys, .. } if keys.is_empty() => true,
             Op::Rank { partition, limit: Some(0 | 1), .. } if partition.is_empty() => true,
-            Op::Calc { .. } | Op::Group { .. } | Op::Rank { .. } | Op::SemiJoin { .. } => {
+            Op::Calc { .. } | Op::Group { .. } | Op::Rank { .. } | Op::SemiJoin { .. } | Op::Spool(_) => {
                 self.inputs[0].has_one_row_at_most()
             }
             Op::Join { outer, .. } => *outer != [true; 2] && self.inputs.iter().all(Rel::has_one_row_at_most),
@@ -67,8 +67,13 @@ impl Rel {
 
     /// Whether some expression of a tree without dependent joins passes a test.
     pub fn has_expr(&self, test: &dyn Fn(&Expr) -> bool) -> bool {
-        let is_here = match &self.op {
-            Op::Scan(_) | Op::Lookup(_) | Op::Union | Op::Apply(_) | Op::Recode(_) | Op::Stream(_) => false,
+        self.has_own_expr(test) || self.inputs.iter().any(|input| input.has_expr(test))
+    }
+
+    pub fn has_own_expr(&self, test: &dyn Fn(&Expr) -> bool) -> bool {
+        match &self.op {
+            Op::Scan(_) | Op::Lookup(_) | Op::Union | Op::Apply(_) => false,
+            Op::Recode(_) | Op::Stream(_) | Op::Spool(_) => false,
             Op::Values(rows) => rows.iter().flatten().any(test),
             Op::Calc { filter, project } => filter.iter().chain(project).any(test),
             Op::Window(Window { windowing: Windowing::Session { partition, .. }, time, .. }) => {
@@ -89,8 +94,7 @@ impl Rel {
             Op::Sort(order) => order.iter().any(|key| test(&key.expr)),
             Op::Over(over) => over.exprs().into_iter().any(test),
             Op::Match(pattern) => pattern.exprs().into_iter().any(test),
-        };
-        is_here || self.inputs.iter().any(|input| input.has_expr(test))
+        }
     }
 
     pub fn has_cross_join(&self) -> bool {

@@ -12,6 +12,7 @@ mod over;
 mod partial;
 mod pattern;
 mod rel;
+mod spool;
 mod temporal;
 mod unnest;
 
@@ -25,4 +26,5 @@ pub use op::{
 };
 pub use partial::narrowed_sum;
 pub use rel::{Field, Rel, Role};
+pub use spool::SpoolId;
 pub use temporal::Versions;

@@ -14,6 +14,7 @@ use flott_table::window::{Grid, Shift};
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
+use super::spool::SpoolId;
 use crate::lookup::LookupTable;
 use crate::table::Source;
 
@@ -262,4 +263,6 @@ pub enum Op {
     Recode(Recode),
     /// `PROCESS_STREAM` or `ASSIGN_WATERMARKS`.
     Stream(StreamStep),
+    /// Its input, computed once for all copies of this node.
+    Spool(SpoolId),
 }

@@ -69,6 +69,18 @@ impl Aggregate {
         Aggregate { function, argument: Some(results), filter: None, ..self.clone() }
     }
 
+    /// The same step over two results in one row. `None` if a sum of wide decimals would lose digits.
+    pub fn of_both(&self, one: Expr, other: Expr) -> Option<Expr> {
+        let name = match self.function {
+            Function::Min => "LEAST",
+            Function::Max => "GREATEST",
+            _ => "+",
+        };
+        let both =
+            Expr::call(name, vec![one.clone(), other.clone()]).ok().filter(|both| both.ty == self.ty)?;
+        Expr::call("COALESCE", vec![both, one, other]).ok()
+    }
+
     /// The result, from those of the second steps.
     pub fn combined(&self, parts: &[Expr]) -> Result<Expr> {
         let first = parts[0].clone();

@@ -241,8 +241,7 @@ impl Plan {
 
     fn guarded(&self, at: usize, rows: ChangeStream) -> Result<ChangeStream> {
         let (Some(guard), (node, _)) = (self.guards.get(&at), &self.nodes[at]) else { return Ok(rows) };
-        let all = Vec::from_iter(node.types.iter().enumerate().map(|(at, ty)| Expr::column(at, ty.clone())));
-        self.inserted_calc(at, "Filter", all_of(guard), &all, &rows)
+        self.inserted_calc(at, "Filter", all_of(guard), &node.columns(), &rows)
     }
 
     /// A calc that serves a node whose statement was edited.

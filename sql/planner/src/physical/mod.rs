@@ -41,6 +41,7 @@ mod shared_tables;
 mod sharing;
 mod sink;
 mod slots;
+mod spool;
 mod stateless;
 mod steps;
 mod stored;

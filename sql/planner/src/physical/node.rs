@@ -19,7 +19,7 @@ use super::keys::{Key, projected};
 use super::operator::Operator;
 use super::steps::{Batch, HashJoin, LookedUp, UnnestStep};
 use crate::exprs::{ExprExt, all_of};
-use crate::logical::StreamStep;
+use crate::logical::{SpoolId, StreamStep};
 use crate::lookup::LookupTable;
 use crate::settings::PlannerSettings;
 use crate::table::{Sink, Source};
@@ -165,6 +165,9 @@ pub struct Node<S = Step> {
     /// Whether a reader of a scan needs the metadata of each retraction, which remembering would replace.
     #[serde(skip)]
     pub keeps_metadata: bool,
+    /// Set for the copies of a calc that must become one node.
+    #[serde(skip)]
+    pub spool: Option<SpoolId>,
 }
 
 pub fn shorten(mut text: String, bytes: usize) -> String {
@@ -218,6 +221,7 @@ impl<S> Node<S> {
             rows,
             place: self.place,
             keeps_metadata: self.keeps_metadata,
+            spool: None,
         }
     }
 }
@@ -242,6 +246,7 @@ impl Node {
             rows: None,
             place: None,
             keeps_metadata: false,
+            spool: None,
             inputs,
         }
     }
@@ -272,6 +277,7 @@ impl Node {
             return self;
         }
         if let Step::Calc { filter: first, project: below } = &self.step
+            && self.spool.is_none()
             && filter.iter().chain(&project).all(|expr| expr.can_inline(below))
         {
             let filter = first.iter().cloned().chain(filter.iter().map(|one| one.inline(below))).collect();
@@ -294,6 +300,10 @@ impl Node {
             drift,
             ..Node::new("Calc", detail, Step::Calc { filter, project }, vec![self])
         }
+    }
+
+    pub fn columns(&self) -> Vec<Expr> {
+        self.types.iter().enumerate().map(|(at, ty)| Expr::column(at, ty.clone())).collect()
     }
 
     /// Picks columns by position.

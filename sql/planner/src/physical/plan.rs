@@ -78,11 +78,14 @@ impl Plan {
             let name = unique_name(&field.name, |name| columns.iter().any(|other| other.name == name));
             columns.push(Column::new(name, field.ty.clone()));
         }
-        Ok(Plan { columns, ..Plan::new(vec![Lowering { settings }.input(rel, &rel.columns())?], settings) })
+        let root = Lowering::run(rel, settings, |lowering| lowering.input(rel, &rel.columns()))?;
+        Ok(Plan { columns, ..Plan::new(vec![root], settings) })
     }
 
     pub(crate) fn of_inserts(inserts: Vec<(Sink, Rel)>, settings: &PlannerSettings) -> Result<Self> {
-        let roots = inserts.into_iter().map(|(sink, rel)| Lowering { settings }.sink(sink, &rel));
+        let roots = inserts
+            .into_iter()
+            .map(|(sink, rel)| Lowering::run(&rel, settings, |lowering| lowering.sink(sink, &rel)));
         Ok(Plan::new(roots.collect::<Result<_>>()?, settings))
     }
 

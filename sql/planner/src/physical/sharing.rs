@@ -31,6 +31,10 @@ impl Plan {
 
     /// `originals` has for each node the position of the first one that equals it.
     fn add(&mut self, mut node: Node, is_joined: bool, originals: &mut Vec<usize>) -> usize {
+        let is_copy = |(other, _): &(Node, _)| other.spool == node.spool;
+        if let Some(at) = node.spool.as_ref().and_then(|_| self.nodes.iter().position(is_copy)) {
+            return at;
+        }
         let (start, feeds_join) = (self.nodes.len(), is_joined || matches!(node.step, Step::HashJoin(_)));
         let inputs: Vec<usize> =
             node.inputs.drain(..).map(|input| self.add(input, feeds_join, originals)).collect();
@@ -59,6 +63,7 @@ impl Plan {
         };
         let agrees = |other: &Node| {
             other.ttl == node.ttl
+                && other.spool == node.spool
                 && !((other.remembers || node.remembers) && (other.keeps_metadata || node.keeps_metadata))
         };
         let original = self

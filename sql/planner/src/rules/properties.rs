@@ -51,17 +51,28 @@ pub fn may_multiply(inputs: &[Rel], on: &[Expr]) -> bool {
     })
 }
 
-/// Whether each copy of it has the same rows, if its expressions are deterministic. A sum of floats depends on their order.
-pub fn is_repeatable(rel: &Rel, with_aggregates: bool) -> bool {
-    let is_own_repeatable = match &rel.op {
+/// A sum of floats depends on their order, and a rank breaks ties at will.
+fn is_own_repeatable(rel: &Rel, with_aggregates: bool) -> bool {
+    match &rel.op {
         Op::Scan(_) | Op::Values(_) | Op::Calc { .. } | Op::SemiJoin { .. } | Op::Union => true,
         Op::Join { .. } => rel.is_regular_join(),
         Op::Group { calls, .. } => {
             calls.iter().all(|call| with_aggregates && call.function.is_basic() && is_exact(&call.ty))
         }
         _ => false,
-    };
-    is_own_repeatable && rel.inputs.iter().all(|input| is_repeatable(input, with_aggregates))
+    }
+}
+
+/// Whether each copy of it has the same rows, if its expressions are deterministic.
+pub fn is_repeatable(rel: &Rel, with_aggregates: bool) -> bool {
+    is_own_repeatable(rel, with_aggregates)
+        && rel.inputs.iter().all(|input| is_repeatable(input, with_aggregates))
+}
+
+/// Whether two copies of it may have different rows.
+pub fn may_differ(rel: &Rel) -> bool {
+    let varies = !is_own_repeatable(rel, true) || rel.has_own_expr(&|expr| !expr.is_deterministic());
+    !matches!(rel.op, Op::Spool(_)) && (varies || rel.inputs.iter().any(may_differ))
 }
 
 /// The join under a node's projections. The node's expressions are restated over that join.

@@ -217,7 +217,7 @@ impl Outer<'_> {
         let has_residual = part.conditions.iter().any(|one| self.is_residual(one));
         if has_residual && self.settings.uses_batch_operators() && self.span != Span::empty() {
             // Each outer value needs one partner, not all.
-            let domain = self.domain(&self.parameters(&part.conditions))?;
+            let domain = self.domain(&self.parameters(&part.conditions));
             let on = shifted(&part.conditions, domain.rel.width());
             let on = on.iter().map(|one| self.substituted(one, &domain.conditions)).collect();
             part = Lifted { rel: Rel::semi_join([domain.rel, part.rel], Semi::Matched, on), ..domain };

@@ -33,7 +33,7 @@ impl Outer<'_> {
     /// The extreme of inserts moves one way. So an outer value that has ever passed it still does, and retractions mean nothing.
     fn passing_values(&self, part: &Lifted) -> Result<Option<Lifted>> {
         let Some((extremes, on)) = self.extremes(part, true)? else { return Ok(None) };
-        let domain = self.domain(&self.parameters(&part.conditions))?;
+        let domain = self.domain(&self.parameters(&part.conditions));
         let width = domain.rel.width();
         let on = shifted(&on, width).iter().map(|one| self.substituted(one, &domain.conditions)).collect();
         let passing =

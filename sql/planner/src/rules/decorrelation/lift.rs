@@ -78,6 +78,13 @@ impl Outer<'_> {
             Op::SemiJoin { kind, on } => self.semi_join(rel, [input(0)?, input(1)?], *kind, on),
             Op::Over(over) => self.over(rel, input(0)?, over),
             Op::Unnest(unnest) => self.unnest(input(0)?, unnest),
+            Op::Spool(id) => {
+                let mut part = input(0)?;
+                if !part.conditions.iter().all(Expr::is_deterministic) {
+                    part = self.bound(part, Parameters::new())?;
+                }
+                Ok(Lifted { rel: part.rel.spool(id.clone()), ..part })
+            }
             Op::Temporal(_) | Op::Match(_) | Op::Recode(_) | Op::Stream(_) => Err(located(
                 self.span,
                 ErrorCode::Unsupported
@@ -201,7 +208,7 @@ impl Outer<'_> {
         if groups.conditions.is_empty() {
             return Ok(groups);
         }
-        let domain = self.domain(&self.parameters(&groups.conditions))?;
+        let domain = self.domain(&self.parameters(&groups.conditions));
         let (inputs, on, columns, conditions) = self.one_sided([domain, groups], 0, &[])?;
         let mut columns = or_of_no_rows(columns, calls)?;
         Ok(Lifted { rel: computed(Rel::join(inputs, [true, false], on), &mut columns), columns, conditions })

@@ -9,6 +9,7 @@ mod exists;
 mod flags;
 mod inserts;
 mod lift;
+mod others;
 mod outer;
 mod paired;
 mod remove;

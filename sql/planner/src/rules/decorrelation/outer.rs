@@ -1,15 +1,17 @@
 //! The outer query as one subquery sees it: its parameters, and the table of their values.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use flott_expr::Expr;
-use flott_schema::{ErrorCode, Result};
-use flott_syntax::{Span, located};
+use flott_schema::Result;
+use flott_syntax::Span;
 use flott_types::Type;
 
 use crate::exprs::{ExprExt, columns, conjuncts, intern, only_overflows, predicate};
-use crate::logical::{Op, Over, Rel, as_parameter, has_parameter, of_one_side};
+use crate::logical::{Op, Rel, as_parameter, has_parameter, of_one_side};
 use crate::rules::or_factoring::factor;
+use crate::rules::properties::may_differ;
 use crate::settings::PlannerSettings;
 
 pub const NULL_SAFE: &str = "IS NOT DISTINCT FROM";
@@ -23,6 +25,8 @@ pub struct Outer<'a> {
     /// Empty if endless streams may be joined without an equality.
     pub span: Span,
     pub settings: &'a PlannerSettings,
+    /// Is set when a copy of `rows` is read that may differ from them.
+    pub needs_spool: &'a Cell<bool>,
 }
 
 /// A part of a subquery: `columns` of those rows of `rel` for which `conditions` hold. `rel` reads no parameter.
@@ -106,38 +110,12 @@ pub fn computed<'a>(rel: Rel, exprs: impl IntoIterator<Item = &'a mut Expr>) -> 
 /// Whether two readers of a relation may see different rows: ties are broken at will.
 fn is_arbitrary(rel: &Rel) -> bool {
     let is_itself = match &rel.op {
+        Op::Spool(_) => return false,
         Op::Rank { .. } | Op::Over(_) => true,
         Op::Calc { filter, .. } => !filter.iter().all(Expr::is_deterministic),
         _ => false,
     };
     is_itself || rel.inputs.iter().any(is_arbitrary)
-}
-
-/// Whether a second copy of a relation would compute other values in a column. Today's date counts as constant.
-fn varies(rel: &Rel, column: usize) -> bool {
-    let computes = |expr: &Expr| {
-        let mut today =
-            |part: &Expr| matches!(part.as_call(), Some(("CURRENT_DATE", _))).then(|| Expr::null(Type::Date));
-        !expr.replace(&mut today).is_deterministic()
-            || columns([expr]).into_iter().any(|at| varies(&rel.inputs[0], at))
-    };
-    let width = rel.inputs.first().map_or(0, Rel::width);
-    match &rel.op {
-        Op::Calc { project, .. } => computes(&project[column]),
-        Op::Group { keys, calls } => match column.checked_sub(keys.len()) {
-            None => computes(&keys[column]),
-            Some(at) => calls[at].argument.iter().chain(&calls[at].filter).any(computes),
-        },
-        Op::Over(over) if column >= width => {
-            let calls = vec![over.calls[column - width].clone()];
-            Over { partition: Vec::new(), order: Vec::new(), calls }.exprs().into_iter().any(computes)
-        }
-        Op::Unnest(unnest) if column >= width => computes(&unnest.value),
-        Op::Union => rel.inputs.iter().any(|input| varies(input, column)),
-        Op::Join { .. } | Op::Temporal(_) if column >= width => varies(&rel.inputs[1], column - width),
-        Op::Match(_) | Op::Stream(_) => false,
-        _ => column < width && varies(&rel.inputs[0], column),
-    }
 }
 
 /// At least these values of the rows, from below any arbitrary choice of rows where that is possible.
@@ -268,23 +246,14 @@ impl Outer<'_> {
     }
 
     /// One row, of no columns, for each value of these parameters.
-    pub fn domain(&self, parameters: &Parameters) -> Result<Lifted> {
+    pub fn domain(&self, parameters: &Parameters) -> Lifted {
         let values = parameters.keys().map(|at| self.values[*at].clone()).collect();
         let rel = all_values(self.rows, values);
-        if (0..rel.width()).any(|at| varies(&rel, at)) {
-            let refusal = ErrorCode::Unsupported.error(
-                "a subquery that compares an outer value of RAND(), UUID(), the clock or a non-deterministic function other than by = is not supported",
-            );
-            return Err(located(
-                self.span,
-                refusal
-                    .with_remedy("call the function in the subquery, or store its values in a table first"),
-            ));
-        }
+        self.needs_spool.set(self.needs_spool.get() || may_differ(&rel));
         let rel = rel.key_set();
         let pairs = rel.columns().into_iter().zip(parameters.values().cloned());
         let conditions = pairs.map(|(column, parameter)| equal(NULL_SAFE, column, parameter)).collect();
-        Ok(Lifted { rel, columns: Vec::new(), conditions })
+        Lifted { rel, columns: Vec::new(), conditions }
     }
 
     /// The same part with a column for each parameter that it reads or that is `wanted`. Its conditions are then the
@@ -298,7 +267,7 @@ impl Outer<'_> {
         let parameters: Vec<Expr> = wanted.values().cloned().collect();
         let (rel, equalities) =
             if substituted(&parameters, &conditions).iter().any(|one| self.is_read_by(one)) {
-                let domain = self.domain(&wanted)?;
+                let domain = self.domain(&wanted);
                 let equalities = shifted(&domain.conditions, rel.width());
                 let on = substituted(&conditions, &equalities);
                 (Rel::join([rel, domain.rel], [false; 2], on).at(self.span), equalities)

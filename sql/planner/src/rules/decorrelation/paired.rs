@@ -1,5 +1,7 @@
 //! Treats one input of a join as a subquery of the other, so that `running` can replace their pairs.
 
+use std::cell::Cell;
+
 use flott_expr::Expr;
 
 use super::outer::{Lifted, Outer};
@@ -23,7 +25,14 @@ fn replaced(
     let (own, rows) = (&join.inputs[side], &join.inputs[1 - side]);
     (!is_kept[side] && join.ttl_ms == [None; 2]).then_some(())?;
     let values = rows.columns();
-    let outer = Outer { scope: SCOPE, values: &values, rows, span: join.span, settings };
+    let outer = Outer {
+        scope: SCOPE,
+        values: &values,
+        rows,
+        span: join.span,
+        settings,
+        needs_spool: &Cell::default(),
+    };
     let parameters = values.iter().enumerate().map(|(at, value)| parameter(SCOPE, at, value.ty.clone()));
     let mut both = [own.columns(), parameters.collect()];
     both.rotate_left(side);

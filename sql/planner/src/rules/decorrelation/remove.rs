@@ -1,12 +1,14 @@
 //! Finds the dependent joins, and derives the nodes above them again.
 
+use std::cell::Cell;
+
 use flott_schema::{Error, Result};
 use flott_syntax::{Span, located};
 
 use super::flags;
-use super::outer::Outer;
-use crate::exprs::columns;
-use crate::logical::{Dependent, Op, Rel};
+use super::outer::{Outer, computed};
+use crate::exprs::{ExprExt, columns};
+use crate::logical::{Dependent, Op, Rel, SpoolId};
 use crate::settings::PlannerSettings;
 
 /// The joins for a subquery may repeat both of its inputs, so nesting can grow a tree exponentially.
@@ -44,19 +46,44 @@ fn without_subqueries(mut rel: Rel, settings: &PlannerSettings) -> Result<(Rel, 
     if settings.simplifies_conditions() {
         flags::extract(&mut subquery, apply.scope, &mut values);
     }
-    let base = base.unwrap_or_else(|| left.clone());
+    let mut base = base.unwrap_or_else(|| left.clone());
     // Taking the outer values from there keeps the subqueries of one `SELECT` from repeating each other.
     let is_in_base = columns(&apply.values).last().is_none_or(|last| *last < base.width());
-    let rows = if is_in_base { &base } else { &left.clone() };
-    let outer = Outer { scope: apply.scope, values: &values, rows, span: rel.span, settings };
-    let kept = left.columns();
-    let appended = |(joined, value): (Rel, _)| joined.project([kept, vec![value]].concat());
-    let joined = match &apply.kind {
-        Dependent::Filter(test, wanted) => outer.filter(left, subquery, test, *wanted)?,
-        Dependent::Mark(test) => appended(outer.mark(left, subquery, test)?),
-        Dependent::Found(test) => appended(outer.is_true(left, subquery, test)?),
-        Dependent::Scalar => appended(outer.value(left, subquery)?),
-        Dependent::Lateral { is_outer, on } => outer.lateral(left, subquery, *is_outer, on)?,
-    };
+    let (rows, needs_spool) = (if is_in_base { &base } else { &left }, &Cell::new(false));
+    let outer = Outer { scope: apply.scope, values: &values, rows, span: rel.span, settings, needs_spool };
+    let mut joined = outer.joined(&apply.kind, left.clone(), subquery.clone())?;
+    if needs_spool.get() && settings.spools_outer_rows() {
+        let (kept, mut values) = (left.width(), values.clone());
+        let varying = values.iter_mut().filter(|value| !value.is_deterministic());
+        let rows = computed(left.clone(), varying).spool(SpoolId::default());
+        let outer = Outer { values: &values, rows: &rows, ..outer };
+        joined = outer.joined(&apply.kind.after(kept, rows.width() - kept), rows.clone(), subquery)?;
+        let mut shown = joined.columns();
+        shown.drain(kept..rows.width());
+        (joined, base) = (joined.project(shown), rows.truncate(kept));
+    }
     Ok((limited(joined, rel.span)?.named(rel.fields.into_iter().map(|field| field.name)), Some(base)))
+}
+
+impl Dependent {
+    /// The same for a left input that has `more` columns after its first `width`.
+    fn after(&self, width: usize, more: usize) -> Dependent {
+        let Dependent::Lateral { is_outer, on } = self else { return self.clone() };
+        let on = on.iter().map(|one| one.remap(|at| if at < width { at } else { at + more })).collect();
+        Dependent::Lateral { is_outer: *is_outer, on }
+    }
+}
+
+impl Outer<'_> {
+    fn joined(&self, kind: &Dependent, left: Rel, subquery: Rel) -> Result<Rel> {
+        let kept = left.columns();
+        let appended = |(joined, value): (Rel, _)| joined.project([kept, vec![value]].concat());
+        Ok(match kind {
+            Dependent::Filter(test, wanted) => self.filter(left, subquery, test, *wanted)?,
+            Dependent::Mark(test) => appended(self.mark(left, subquery, test)?),
+            Dependent::Found(test) => appended(self.is_true(left, subquery, test)?),
+            Dependent::Scalar => appended(self.value(left, subquery)?),
+            Dependent::Lateral { is_outer, on } => self.lateral(left, subquery, *is_outer, on)?,
+        })
+    }
 }

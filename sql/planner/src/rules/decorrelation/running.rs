@@ -92,16 +92,10 @@ impl Outer<'_> {
             .then_some((near, Some(far)))
     }
 
-    fn merged(
-        &self,
-        part: &Lifted,
-        comparison: &Comparison,
-        values: Vec<Expr>,
-        kind: Probes,
-    ) -> Option<Merged> {
+    fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>, kind: Probes) -> Merged {
         let Comparison { keys, name, inner, outer, .. } = comparison;
         let domain = match kind {
-            Probes::Values => self.domain(&self.parameters(&part.conditions)).ok()?,
+            Probes::Values => self.domain(&self.parameters(&part.conditions)),
             Probes::Rows { .. } => {
                 Lifted { rel: self.rows.clone(), columns: self.rows.columns(), conditions: Vec::new() }
             }
@@ -138,18 +132,15 @@ impl Outer<'_> {
             Order { expr: marker.clone(), descending: false, nulls_first: !name.ends_with('=') },
         ];
         let is_probe = predicate("IS NULL", vec![marker]);
-        Some(Merged {
-            rel,
-            over: Over { partition, order, calls: Vec::new() },
-            is_probe,
-            values,
-            conditions,
-            carried,
-        })
+        let over = Over { partition, order, calls: Vec::new() };
+        Merged { rel, over, is_probe, values, conditions, carried }
     }
 
     /// The aggregates of `rel`, which has no keys, for each value of the parameters.
     pub fn running(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
+        if let Some(others) = self.others(rel, part, calls, kind) {
+            return Some(others);
+        }
         // A new row would change the results of all earlier rows, and not only those of the probes.
         let prefix = self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'));
         let (comparison, frame) = prefix.map(|prefix| (prefix, Extent::RUNNING)).or_else(|| {
@@ -174,7 +165,7 @@ impl Outer<'_> {
             }
             wide.push(call);
         }
-        let mut merged = self.merged(part, &comparison, values, kind)?;
+        let mut merged = self.merged(part, &comparison, values, kind);
         if frame != Extent::RUNNING {
             merged.over.order.truncate(1);
         }
@@ -201,7 +192,7 @@ impl Outer<'_> {
         {
             return None;
         }
-        let mut merged = self.merged(part, &comparison, values, kind)?;
+        let mut merged = self.merged(part, &comparison, values, kind);
         let read = merged.values.split_off(ties.len());
         let reversed = |(expr, (_, key)): (Expr, (Expr, &Order))| Order {
             expr,
