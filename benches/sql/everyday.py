@@ -68,6 +68,13 @@ QUERIES = [
         f"SELECT k, n FROM (SELECT a.k, b.n, {LATEST} AS r FROM {PAIRS} AND b.ts <= a.ts) WHERE r = 1",
     ),
     ("`DISTINCT` over a join, with a hot key", "hot", f"SELECT DISTINCT a.k, a.s FROM {PAIRS}"),
+    ("counts and maxima over that join", "hot", f"SELECT a.k, COUNT(*) AS pairs, MAX(b.ts) AS last FROM {PAIRS} GROUP BY a.k"),
+    ("the latest partner in that join", "hot", f"SELECT k, n FROM (SELECT a.k, b.n, {LATEST} AS r FROM {PAIRS}) WHERE r = 1"),
+    (
+        "a funnel of two steps, with a hot key",
+        "hot",
+        "SELECT COUNT(DISTINCT a.k) AS came, COUNT(DISTINCT b.k) AS stayed FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND b.ts > a.ts",
+    ),
     ("an `OR` beside an equality, with a hot key", "hot", f"SELECT a.k, b.n FROM {PAIRS} AND (a.n = b.n OR a.s = b.s)"),
     ("a join on `a = b OR b IS NULL`", "even", "SELECT a.k, b.s FROM t0 a JOIN t1 b ON a.n = b.n OR b.n IS NULL"),
     ("a join on `ARRAY_CONTAINS`", "even", "SELECT a.k, b.k AS m FROM t0 a JOIN t1 b ON ARRAY_CONTAINS(SPLIT(a.s, ','), b.s)"),
@@ -83,6 +90,12 @@ QUERIES = [
         f"SELECT a.k, COUNT(DISTINCT a.s) AS one, COUNT(DISTINCT b.s) AS other FROM {PAIRS} GROUP BY a.k",
     ),
     ("the same for an average of the other rows", "batch", "SELECT k, (SELECT AVG(n) FROM t0 WHERE k = a.k AND ts <> a.ts) AS n FROM t0 a"),
+    ("the same for a sum of products", "batch", f"SELECT a.k, SUM(a.n * b.n) AS n FROM {PAIRS} GROUP BY a.k"),
+    (
+        "the same for the time to the next row",
+        "batch",
+        f"SELECT a.ts, MIN(TIMESTAMPDIFF(SECOND, a.ts, b.ts)) AS wait FROM {PAIRS} AND b.ts > a.ts GROUP BY a.ts",
+    ),
     ("the same for a running total by a join", "batch", f"SELECT a.ts, SUM(b.n) AS n FROM {PAIRS} AND b.ts <= a.ts GROUP BY a.ts"),
     (
         "the same for a subquery that counts the last day",

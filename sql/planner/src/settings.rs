@@ -123,6 +123,9 @@ pub struct PlannerSettings {
     /// Computes the outer rows of a subquery twice, even if the copies may differ.
     #[serde(default = "in_older_plans")]
     pub has_former_outer_rows: bool,
+    /// Joins all rows of two streams, even below aggregates or a rank that need only a few of each key.
+    #[serde(default = "in_older_plans")]
+    pub has_former_partners: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -186,6 +189,10 @@ impl PlannerSettings {
         !self.has_former_outer_rows && !self.has_former_changes && self.has(Feature::StrictHints)
     }
 
+    pub(crate) fn reduces_streams(&self) -> bool {
+        !self.is_batch && !self.has_former_partners && self.avoids_pairs()
+    }
+
     pub(crate) fn limits_ranks(&self) -> bool {
         !self.has_former_ranks && self.has(Feature::Optimizer)
     }
@@ -224,6 +231,7 @@ impl PlannerSettings {
             has_former_ranks,
             has_former_conditions,
             has_former_outer_rows,
+            has_former_partners,
             ..
         } = other;
         PlannerSettings {
@@ -237,6 +245,7 @@ impl PlannerSettings {
             has_former_ranks,
             has_former_conditions,
             has_former_outer_rows,
+            has_former_partners,
             has_former_disjunctions: !other.expands_disjunctions(),
             has_former_prefixes: !other.accumulates_subqueries(),
             has_former_pairs: !other.avoids_pairs(),

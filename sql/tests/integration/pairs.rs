@@ -187,6 +187,69 @@ fn an_aggregate_of_the_rows_with_another_value_is_two_passes() {
 }
 
 #[test]
+fn an_aggregate_of_a_value_of_both_inputs_has_two_steps() {
+    let calls = [
+        "SUM(a.x * b.x), AVG(b.x * a.id)",
+        "SUM(a.m * b.m), AVG(a.x * b.m), COUNT(a.x * b.x)",
+        "MIN(a.x - b.x), MAX(a.x - b.x), MIN(b.m - a.x), MAX(a.x + b.id)",
+        "MIN(TIMESTAMPDIFF(SECOND, a.ts, b.fine)), MIN(TIMESTAMPDIFF(DAY, b.`day`, a.`day`))",
+    ];
+    for (more, step) in [("", "Aggregate(key=[k]"), ("AND b.ts > a.ts", "Over")] {
+        let query = |(calls, join)| {
+            format!("SELECT a.s, {calls} FROM t a {join} u b ON a.k = b.k {more} GROUP BY a.s")
+        };
+        let forms = calls.iter().flat_map(|calls| JOINS[..2].iter().map(move |join| (calls, join)));
+        check(&Vec::from_iter(forms.map(query)), step, &[&BATCH]);
+    }
+}
+
+#[test]
+fn a_running_subquery_counts_distinct_values() {
+    let query =
+        |call: &str| format!("SELECT id, (SELECT {call} FROM u b WHERE b.k = a.k AND b.x >= a.x) FROM t a");
+    check(&["COUNT(DISTINCT b.s)", "SUM(DISTINCT b.x)", "AVG(DISTINCT b.m)"].map(query), "Over", &[&BATCH]);
+}
+
+#[test]
+fn two_streams_are_aggregated_before_their_join() {
+    let mut queries = Vec::new();
+    for (join, other) in JOINS
+        .iter()
+        .zip(["u", "(SELECT MAX(k) AS k, s, SUM(x) AS x, MAX(m) AS m FROM u GROUP BY id, s)"].iter().cycle())
+    {
+        let from = format!("FROM t a {join} {other} b ON a.k = b.k");
+        queries.push(format!("SELECT COUNT(*), SUM(a.x), AVG(b.m), MIN(a.s), MAX(b.x) {from}"));
+        queries
+            .push(format!("SELECT a.k, COUNT(b.x), SUM(b.x) FILTER (WHERE b.s = '1') {from} GROUP BY a.k"));
+    }
+    check(&queries, "GroupAggregate(key=[k]", &[&STREAMING, &FOUR_TASKS]);
+}
+
+#[test]
+fn a_rank_or_a_funnel_joins_only_the_first_partners() {
+    let mut queries = Vec::new();
+    for join in JOINS {
+        let from = format!("FROM t a {join} u b ON a.k = b.k");
+        for (over, limit) in
+            [("BY a.id ORDER BY b.x DESC, b.id", 1), ("BY b.k, a.s ORDER BY a.x, b.s, a.id, b.id DESC", 3)]
+        {
+            let numbered =
+                format!("SELECT a.id, b.id AS other, ROW_NUMBER() OVER (PARTITION {over}) AS n {from}");
+            queries.push(format!("SELECT * FROM ({numbered}) WHERE n <= {limit}"));
+        }
+        queries.push(format!("SELECT a.id, b.id {from} ORDER BY a.ts DESC, a.id, b.id LIMIT 9"));
+    }
+    for (join, later) in
+        JOINS[..2].iter().flat_map(|join| ["b.ts > a.ts", "a.x >= b.x"].map(|later| (join, later)))
+    {
+        queries.push(format!(
+            "SELECT a.s, COUNT(DISTINCT a.id), COUNT(DISTINCT b.k), MAX(a.x + b.k) FROM t a {join} u b ON a.k = b.k AND {later} GROUP BY a.s"
+        ));
+    }
+    check(&queries, "Rank(key=[k]", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+}
+
+#[test]
 fn the_first_pair_of_a_row_is_its_nearest_partner() {
     let forms = [
         ("t a JOIN u b ON a.k = b.k AND b.ts <= a.ts", "a.id ORDER BY b.ts DESC, b.id"),
@@ -311,8 +374,8 @@ fn an_outer_value_that_varies_is_computed_once() {
 #[test]
 fn today_s_date_and_a_sum_of_floats_are_computed_once_for_a_subquery() {
     let outer = [
-        ("SELECT id, CURRENT_DATE AS v FROM t", "b.`day` < a.v"),
-        ("SELECT k, SUM(d) AS v, MAX(x) FROM t GROUP BY k", "b.d < a.v"),
+        ("SELECT id, CURRENT_DATE AS v FROM t", "GREATEST(b.`day`, a.v) = a.v"),
+        ("SELECT k, SUM(d) AS v, MAX(x) FROM t GROUP BY k", "b.d + a.v > 0"),
     ];
     for (outer, condition) in outer {
         let query =

@@ -2,7 +2,10 @@
 //! Lazy Aggregation".
 //!
 //! An input is grouped by what is read of it, except by its own aggregates. Each group also counts its rows. That count
-//! weighs the sums and counts of the other input. On streams only a `DISTINCT` moves, since it makes no updates.
+//! weighs the sums and counts of the other input. On streams a `DISTINCT` moves, since it makes no updates. Other
+//! aggregates move only if both inputs then have one row for each key, so that an update meets one partner.
+
+mod factors;
 
 use std::cmp::Reverse;
 
@@ -16,6 +19,7 @@ use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, intern, is_exact, is_safe, predicate, rejects_nulls};
 use crate::logical::{Aggregate, Joining, Op, Rel, of_one_side};
 use crate::settings::PlannerSettings;
+use factors::Factors;
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = push(rel, settings));
 
@@ -37,9 +41,11 @@ struct Grouping<'a> {
     parts: Vec<Aggregate>,
     /// For each input, whether a group meets at most one of its groups. That one can then count distinct values.
     meets_one: [bool; 2],
+    /// The input that computes its factor of a part which reads both.
+    factored: Option<usize>,
 }
 
-/// An aggregated input. Its columns are `keys`, then `calls`, of which the first counts the rows, except on streams.
+/// An aggregated input. Its columns are `keys`, then `calls`, of which the first counts the rows. A `DISTINCT` of a stream has none.
 struct Reduced {
     rel: Rel,
     keys: Vec<Expr>,
@@ -81,6 +87,13 @@ impl Grouping<'_> {
         Some(own)
     }
 
+    /// The factors of a part, and the first over its input alone.
+    fn factors(&self, part: &Aggregate, side: usize) -> Option<(Factors, Aggregate)> {
+        let factors = Factors::of(part, side, self.width()).filter(|_| self.factored == Some(side))?;
+        let own = self.own(&factors.first, side)?;
+        Some((factors, own))
+    }
+
     /// The key that stands for an expression of one input. Above an outer join, only a column is sure to be NULL when padded.
     fn key(&self, expr: &Expr, side: usize, is_above: bool) -> Option<Expr> {
         let may_compute = is_safe(expr) && is_exact(&expr.ty) && !(is_above && self.outer[1 - side]);
@@ -105,11 +118,12 @@ impl Grouping<'_> {
 
     /// The calls of an input, and the keys that the nodes above the join need of it.
     fn needs(&self, side: usize) -> (Vec<Aggregate>, Vec<Expr>) {
+        let counts = self.rel.is_batch || !self.parts.is_empty();
         let (mut calls, mut keys) =
-            (Vec::from_iter(self.rel.is_batch.then(|| Aggregate::plain(Function::Count, None))), Vec::new());
+            (Vec::from_iter(counts.then(|| Aggregate::plain(Function::Count, None))), Vec::new());
         self.add_keys(&self.keys, side, true, &mut keys);
         for part in &self.parts {
-            match self.own(part, side) {
+            match self.own(part, side).or_else(|| Some(self.factors(part, side)?.1)) {
                 Some(own) => _ = intern(&mut calls, own),
                 None => self.add_keys(part.argument.iter().chain(&part.filter), side, true, &mut keys),
             }
@@ -143,7 +157,10 @@ impl Grouping<'_> {
         let is_unique = keys.iter().all(|key| joined_by.iter().any(|one| one.sides[side] == *key));
         if !input.is_batch {
             let pays = is_unique && !is_by_window(input, &keys) && may_multiply(&self.join.inputs, self.on);
-            let rel = pays.then(|| input.clone().project(keys.clone()).key_set())?;
+            let rel = pays.then(|| match calls.is_empty() {
+                true => input.clone().project(keys.clone()).key_set(),
+                false => input.clone().group(keys.clone(), calls.clone()).at(self.rel.span),
+            })?;
             return Some((Gain::Guard(Reverse(0.0)), Reduced { rel, keys, calls, is_unique }));
         }
         let mut rel = input.clone().group(keys.clone(), calls.clone()).at(self.rel.span);
@@ -178,6 +195,10 @@ impl Grouping<'_> {
             }
         }
         let mut found = Vec::from_iter((0..2).filter_map(|side| Some((side, self.reduced(side, settings)?))));
+        if !self.rel.is_batch && !self.parts.is_empty() {
+            let both = <[_; 2]>::try_from(found).ok()?;
+            return Some((both.map(|(_, (_, reduced))| Some(reduced)), None));
+        }
         if matches!(&found[..], [(_, first), (_, second)] if first.0 < second.0) {
             found.reverse();
         }
@@ -215,17 +236,22 @@ impl Grouping<'_> {
                 false => Some(count),
             }
         };
+        let results = |side: usize, own: &Aggregate| {
+            let reduced = chosen[side].as_ref()?;
+            Some(column(side, reduced.keys.len() + reduced.calls.iter().position(|call| call == own)?))
+        };
         let second_step = |part: &Aggregate| {
-            let computed = (0..2).find_map(|side| {
-                let (reduced, own) = (chosen[side].as_ref()?, self.own(part, side)?);
-                let at = reduced.keys.len() + reduced.calls.iter().position(|call| *call == own)?;
-                Some((side, column(side, at)))
+            let computed = (0..2).find_map(|side| Some((side, results(side, &self.own(part, side)?)?)));
+            let factored = self.factored.and_then(|side| {
+                let (factors, own) = self.factors(part, side)?;
+                Some((side, factors.second(&results(side, &own)?, |expr| moved(expr, true))))
             });
             let (own_side, mut call) = match computed {
                 Some((_, count)) if part.is_distinct => {
                     return Some(Aggregate::plain(Function::Max, Some(count)));
                 }
                 Some((side, results)) => (Some(side), part.merging(results)),
+                None if let Some((side, call)) = factored => (Some(side), call),
                 None => {
                     let mut call = part.clone();
                     call.exprs_mut().for_each(|expr| *expr = moved(expr, true));
@@ -278,7 +304,8 @@ fn weighted(call: Aggregate, weight: Expr) -> Option<Aggregate> {
 fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let Op::Group { keys, calls } = &rel.op else { return None };
     let keeps_all = settings.state_ttl.is_zero() && rel.ttl_ms == [None; 2];
-    (settings.uses_batch_operators() || !rel.is_batch && calls.is_empty() && keeps_all).then_some(())?;
+    let suits_streams = keeps_all && (calls.is_empty() || rel.updates && settings.reduces_streams());
+    (settings.uses_batch_operators() || !rel.is_batch && suits_streams).then_some(())?;
     let (mut keys, mut calls) = (keys.clone(), calls.clone());
     let exprs = keys.iter_mut().chain(calls.iter_mut().flat_map(Aggregate::exprs_mut));
     let join = join_below(rel, &mut Vec::from_iter(exprs))?;
@@ -289,7 +316,17 @@ fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
         let own = if call.is_distinct { vec![call.clone()] } else { call.parts()? };
         places.push(Vec::from_iter(own.into_iter().map(|part| keys.len() + intern(&mut parts, part))));
     }
-    let mut grouping = Grouping { rel, join, outer: *outer, on, keys, parts, meets_one: [true; 2] };
+    let mut grouping =
+        Grouping { rel, join, outer: *outer, on, keys, parts, meets_one: [true; 2], factored: None };
+    let joined_by = Joining::of(&join.inputs, on).keys;
+    // Factors serve only an input of which nothing else is read, except its key.
+    for side in [Some(1), Some(0), None].into_iter().filter(|_| rel.is_batch) {
+        grouping.factored = side;
+        let is_key = |side: usize, key: &Expr| joined_by.iter().any(|one| one.sides[side] == *key);
+        if side.is_some_and(|side| grouping.needs(side).1.iter().all(|key| is_key(side, key))) {
+            break;
+        }
+    }
     // It holds if it does once the inputs count their distinct values themselves.
     grouping.meets_one = [0, 1].map(|side| grouping.decides_keys(side));
     let (chosen, joined) = grouping.choose(settings)?;

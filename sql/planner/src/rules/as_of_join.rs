@@ -3,7 +3,7 @@
 //! A partition's first pair is also the first of its own row. So each row needs only its nearest partner.
 
 use super::decorrelation::nearest_join;
-use super::properties::join_below;
+use super::properties::{join_below, replace_join_below};
 use super::rewrite::Rewrite;
 use crate::exprs::columns;
 use crate::logical::{Op, Order, Rel, of_one_side};
@@ -27,15 +27,7 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     };
     let order = order.iter().map(own).collect::<Option<Vec<_>>>()?;
     let joined = nearest_join(rel, join, side, &order, settings)?;
-    let project = joined.columns();
-    // On a stream, a nearer row now replaces a pair.
-    let mut below = &mut rel.inputs[0];
-    while matches!(below.op, Op::Calc { .. }) {
-        below.updates |= joined.updates;
-        below = &mut below.inputs[0];
-    }
-    below.updates |= joined.updates;
-    below.replace_by(joined, project);
+    replace_join_below(rel, joined);
     Some(())
 }
 

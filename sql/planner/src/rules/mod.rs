@@ -12,6 +12,7 @@ mod or_expansion;
 mod or_factoring;
 mod outer_join_simplification;
 mod outer_to_anti_join;
+mod partner_limit;
 mod predicate_pushdown;
 mod properties;
 mod reads;

@@ -92,6 +92,18 @@ pub fn join_below<'a>(rel: &'a Rel, exprs: &mut [&mut Expr]) -> Option<&'a Rel> 
     }
 }
 
+/// Puts rows with the same columns in the place of [`join_below`]. On a stream they may update, even if it did not.
+pub fn replace_join_below(rel: &mut Rel, rows: Rel) {
+    let mut below = &mut rel.inputs[0];
+    while matches!(below.op, Op::Calc { .. }) {
+        below.updates |= rows.updates;
+        below = &mut below.inputs[0];
+    }
+    below.updates |= rows.updates;
+    let project = rows.columns();
+    below.replace_by(rows, project);
+}
+
 /// Whether a grouping of a stream by these keys could be one of windows, which drops late rows and lets its state expire.
 pub fn is_by_window(rel: &Rel, keys: &[Expr]) -> bool {
     rel.window_in(keys).is_some() || matches!(rel.op, Op::Window(_))

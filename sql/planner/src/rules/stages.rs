@@ -1,7 +1,7 @@
 //! The rules in their order. Each passes over the tree once, so planning ends without a fixed point.
 //!
 //! A rule keeps the fields of every node that it replaces, its time attributes, its hints and whether it updates: the
-//! binder has checked the query against them. Only the input of a rank that updates may start to. No rule computes an
+//! binder has checked the query against them. Only the input of a rank or grouping that updates may start to. No rule computes an
 //! expression that can fail for a new row, except that a join's key is computed even if the other side turns out empty.
 
 use flott_schema::Result;
@@ -10,7 +10,7 @@ use super::rewrite::Rewrite;
 use super::{
     aggregate_pushdown, array_join, as_of_join, decorrelation, false_filter_elimination, join_elimination,
     join_reordering, null_safe_equality, or_expansion, or_factoring, outer_join_simplification,
-    outer_to_anti_join, predicate_pushdown, semi_join_reduction,
+    outer_to_anti_join, partner_limit, predicate_pushdown, semi_join_reduction,
 };
 use crate::former::Feature;
 use crate::logical::Rel;
@@ -29,7 +29,7 @@ enum Applies {
     AvoidingPairs,
 }
 
-const RULES: [(&str, Applies, Rewrite); 13] = [
+const RULES: [(&str, Applies, Rewrite); 14] = [
     ("or_factoring", Applies::Always, or_factoring::RULE),
     ("outer_join_simplification", Applies::Always, outer_join_simplification::RULE),
     ("predicate_pushdown", Applies::Always, predicate_pushdown::RULE),
@@ -38,6 +38,7 @@ const RULES: [(&str, Applies, Rewrite); 13] = [
     ("join_elimination", Applies::InBatch, join_elimination::RULE),
     ("join_reordering", Applies::Always, join_reordering::RULE),
     ("as_of_join", Applies::AvoidingPairs, as_of_join::RULE),
+    ("partner_limit", Applies::AvoidingPairs, partner_limit::RULE),
     ("aggregate_pushdown", Applies::AvoidingPairs, aggregate_pushdown::RULE),
     ("array_join", Applies::AvoidingPairs, array_join::RULE),
     ("or_expansion", Applies::ExpandingWithBatchOperators, or_expansion::OUTER),

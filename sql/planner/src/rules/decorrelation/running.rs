@@ -152,7 +152,9 @@ impl Outer<'_> {
         for call in calls {
             use Function::{Avg, Count, Max, Min, Sum};
             let mut call = call.clone();
-            (matches!(call.function, Count | Sum | Avg | Min | Max) && !call.is_distinct).then_some(())?;
+            let is_fit =
+                !call.is_distinct || self.settings.uses_batch_operators() && self.settings.avoids_pairs();
+            (matches!(call.function, Count | Sum | Avg | Min | Max) && is_fit).then_some(())?;
             // A sum that no probe asks for must not overflow.
             if call.function == Sum && call.ty.is_integer() {
                 (call.argument, call.ty) = (Some(call.argument?.cast(&WIDE).ok()?), WIDE);
