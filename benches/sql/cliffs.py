@@ -35,13 +35,13 @@ def queries(seeds: range) -> list[str]:
         return subprocess.check_output([f"{folder}/queries", str(seeds.start), str(seeds.stop)], text=True).splitlines()
 
 
-def tables(data: Path, rows: int, hot_share: float) -> str:
-    """A row comes each second. A key has ten rows, and a text or a number about as many."""
-    folder, script = data / f"random-{rows}-{hot_share:g}", ""
+def tables(data: Path, rows: int, hot_share: float, key_rows: int = 10) -> str:
+    """A row comes each second. A key has `key_rows` rows, and a text or a number about as many."""
+    folder, script = data / f"random-{rows}-{hot_share:g}-{key_rows}", ""
     folder.mkdir(parents=True, exist_ok=True)
     for table in TABLES:
         if not (folder / table).exists():
-            draw, start, values = random.Random(table), datetime(2024, 1, 1), rows // 10
+            draw, start, values = random.Random(table), datetime(2024, 1, 1), rows // key_rows
             keys = (2 if draw.random() < hot_share else draw.randrange(values) for _ in range(rows))
             lines = (
                 f"{k},{draw.randrange(values)},l{draw.randrange(values)},{start + timedelta(seconds=at)}\n" for at, k in enumerate(keys)

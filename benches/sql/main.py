@@ -5,6 +5,7 @@
   network   those jobs on two workers, against one process with two tasks; both take a checkpoint a second
   cliffs    random queries whose cost grows faster than their work, with even keys, a hot key, a small budget, and in batch mode
   everyday  ordinary queries that invite such growth, on 30,000 rows and on ten times as many
+  rewrites  the price of the plans for hot keys in those queries, if each key has two rows
   shapes    ordinary jobs over a shop's data, and their growth from a tenth of the rows
   budget    the cost and the peak memory of those jobs under small state budgets
   tasks     the wall time of those jobs with one task and with two
@@ -202,10 +203,26 @@ class Bench:
         self.has_failed = bool(found)
         print(f"{len(found)} of {len(seeds)} queries have a cliff.")
 
+    def everyday_queries(self) -> list[tuple[str, str, str]]:
+        return [one for one in everyday.QUERIES if re.search(self.args.only or "", one[0])]
+
+    def rewrites(self) -> None:
+        tables = cliffs.tables(self.args.data, int(self.args.scale * 300_000), 0, key_rows=2)
+        heading("work", "Flott", "with plain pairs", "ratio")
+        for title, way, query in self.everyday_queries():
+            both = [cliffs.WAYS[way][1] | {"table.optimizer.hot-key-rewrites.enabled": is_on} for is_on in ("true", "false")]
+            plans = {self.flott.run(f"{tables}EXPLAIN {query};", settings)[1] for settings in both}
+            # With even keys, the other plan is quadratic.
+            if len(plans) > 1 and way != "even":
+                script = f"{tables}CREATE TABLE o WITH ('connector' = 'blackhole') AS {query};"
+                runs = [[self.flott.run(script, settings)[0].cpu for settings in both] for _ in range(self.args.runs)]
+                rewritten, plain = map(median, zip(*runs, strict=True))
+                row(title, rewritten, plain, rewritten / plain)
+
     def everyday(self) -> None:
         finder = cliffs.Finder(self.flott, self.args.data, int(self.args.scale * 30_000))
         heading("work", "Flott", "growth")
-        for title, way, query in everyday.QUERIES:
+        for title, way, query in self.everyday_queries():
             try:
                 sizes = finder.rows, 10 * finder.rows
                 small, large = (median(finder.cost(query, rows, way) for _ in range(self.args.runs)) for rows in sizes)
@@ -405,8 +422,9 @@ def main() -> bool:
     add("--data", type=lambda text: Path(text).resolve(), metavar="DIR", help="where input is kept; default: the cache")
     add("--queries", type=Path, metavar="DIR", help="the query files of patterns, tpch, tpcds or nexmark")
     add("--scale", type=float, default=1, help="the scale factor, or millions of rows; default: 1")
-    add("--only", help=f"queries such as q4,q9, jobs of streams.py, ways of cliffs.py, or of {','.join(one.name for one in shop.SHAPES)}")
-    add("--runs", type=int, default=3, help="the cheapest run counts, in streams, circuits, network and everyday the median; default: 3")
+    shapes = ",".join(one.name for one in shop.SHAPES)
+    add("--only", help=f"queries such as q4,q9, jobs of streams.py, ways of cliffs.py, a pattern of titles in everyday.py, or of {shapes}")
+    add("--runs", type=int, default=3, help="the cheapest run counts, in streams, circuits, network, everyday and rewrites the median; default: 3")
     add("--backends", default="hashmap,rocksdb", help="of Flink, in streams; default: hashmap,rocksdb")
     add("--seeds", type=int, nargs=2, default=[0, 500], metavar=("FIRST", "END"), help="of cliffs; default: 0 500")
     add("--seconds", type=float, default=300, help="Flott's time limit; default: 300")
