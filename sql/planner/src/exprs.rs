@@ -204,6 +204,16 @@ pub fn is_exact(ty: &Type) -> bool {
     !matches!(ty, Type::Float | Type::Double) && !ty.is_nested()
 }
 
+/// Whether rows may be grouped or sorted by it, though the query does not ask for that.
+pub fn is_plain_key(expr: &Expr) -> bool {
+    is_safe(expr) && is_exact(&expr.ty)
+}
+
+/// The digits after the point of an exact number.
+pub fn scale_of(ty: &Type) -> u8 {
+    if let Type::Decimal(_, scale) = ty { *scale } else { 0 }
+}
+
 /// Whether a value is NULL in every row that has NULL in these columns.
 fn is_null(expr: &Expr, is_null_column: &dyn Fn(usize) -> bool) -> bool {
     let test = |operand: &Expr| is_null(operand, is_null_column);

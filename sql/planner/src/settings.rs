@@ -185,7 +185,7 @@ impl PlannerSettings {
         is_on && self.expands_disjunctions() && self.has(Feature::Optimizer)
     }
 
-    pub(crate) fn spools_outer_rows(&self) -> bool {
+    pub(crate) fn reuses_outer_rows(&self) -> bool {
         !self.has_former_outer_rows && !self.has_former_changes && self.has(Feature::StrictHints)
     }
 

@@ -229,7 +229,9 @@ fn two_streams_are_aggregated_before_their_join() {
 fn a_rank_or_a_funnel_joins_only_the_first_partners() {
     let mut queries = Vec::new();
     for join in JOINS {
-        let from = format!("FROM t a {join} u b ON a.k = b.k");
+        // The top N of a stream has this plan only if the join updates anyway.
+        let from =
+            format!("FROM t a {join} (SELECT id, k, s, MAX(x) AS x FROM u GROUP BY id, k, s) b ON a.k = b.k");
         for (over, limit) in
             [("BY a.id ORDER BY b.x DESC, b.id", 1), ("BY b.k, a.s ORDER BY a.x, b.s, a.id, b.id DESC", 3)]
         {
@@ -246,6 +248,8 @@ fn a_rank_or_a_funnel_joins_only_the_first_partners() {
             "SELECT a.s, COUNT(DISTINCT a.id), COUNT(DISTINCT b.k), MAX(a.x + b.k) FROM t a {join} u b ON a.k = b.k AND {later} GROUP BY a.s"
         ));
     }
+    queries.push("SELECT * FROM (SELECT a.id, b.x, ROW_NUMBER() OVER (PARTITION BY a.id ORDER BY b.ts, b.id) AS n FROM t a JOIN u b ON a.k = b.k) WHERE n = 1".into());
+    queries.push("SELECT a.id FROM t a JOIN u b ON a.k = b.k ORDER BY a.id LIMIT 20".into());
     check(&queries, "Rank(key=[k]", &[&BATCH, &STREAMING, &FOUR_TASKS]);
 }
 
@@ -372,6 +376,30 @@ fn an_outer_value_that_varies_is_computed_once() {
 }
 
 #[test]
+fn a_filter_reaches_the_rows_that_are_computed_once() {
+    let outer = "(SELECT id, k, x, 100 / x AS q, CURRENT_DATE AS today FROM t)";
+    let subquery = "SELECT COUNT(*) AS c FROM u b WHERE b.`day` > a.today OR b.x > a.x";
+    let guarded =
+        format!("SELECT id, q, c FROM (SELECT *, ({subquery}) AS c FROM {outer} a) WHERE x <> 0 AND c >= 0");
+    let joined = format!(
+        "SELECT a.id, c FROM {outer} a, u other, LATERAL ({subquery} AND b.k = other.k) WHERE a.id = other.id"
+    );
+    check(&[&guarded, &joined], "Reuse(", &[&BATCH, &STREAMING]);
+    for way in [&BATCH, &STREAMING] {
+        assert!(plan(way, &joined).unwrap().contains("on=[id = id']"));
+        let unread =
+            "SELECT (SELECT COUNT(*) FROM u b WHERE b.id + b.x > a.x) FROM (SELECT *, PROCTIME() FROM t) a";
+        assert!(!plan(way, unread).unwrap().contains("Reuse("));
+    }
+}
+
+#[test]
+fn a_top_n_of_inserts_keeps_only_its_top() {
+    let query = "SELECT a.id, b.id FROM t a JOIN u b ON a.k = b.k ORDER BY b.x, b.id, a.id LIMIT 3";
+    assert!(!plan(&STREAMING, query).unwrap().contains("state=[all rows;"));
+}
+
+#[test]
 fn today_s_date_and_a_sum_of_floats_are_computed_once_for_a_subquery() {
     let outer = [
         ("SELECT id, CURRENT_DATE AS v FROM t", "GREATEST(b.`day`, a.v) = a.v"),
@@ -380,7 +408,7 @@ fn today_s_date_and_a_sum_of_floats_are_computed_once_for_a_subquery() {
     for (outer, condition) in outer {
         let query =
             format!("SELECT *, (SELECT COUNT(DISTINCT s) FROM u b WHERE {condition}) FROM ({outer}) a");
-        check(&[&query], "Spool(", &[&BATCH, &STREAMING]);
+        check(&[&query], "Reuse(", &[&BATCH, &STREAMING]);
     }
 }
 

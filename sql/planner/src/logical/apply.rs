@@ -57,7 +57,7 @@ impl Rel {
             Op::Values(rows) => rows.len() <= 1,
             Op::Group { keys, .. } if keys.is_empty() => true,
             Op::Rank { partition, limit: Some(0 | 1), .. } if partition.is_empty() => true,
-            Op::Calc { .. } | Op::Group { .. } | Op::Rank { .. } | Op::SemiJoin { .. } | Op::Spool(_) => {
+            Op::Calc { .. } | Op::Group { .. } | Op::Rank { .. } | Op::SemiJoin { .. } | Op::Reuse { .. } => {
                 self.inputs[0].has_one_row_at_most()
             }
             Op::Join { outer, .. } => *outer != [true; 2] && self.inputs.iter().all(Rel::has_one_row_at_most),
@@ -73,7 +73,7 @@ impl Rel {
     pub fn has_own_expr(&self, test: &dyn Fn(&Expr) -> bool) -> bool {
         match &self.op {
             Op::Scan(_) | Op::Lookup(_) | Op::Union | Op::Apply(_) => false,
-            Op::Recode(_) | Op::Stream(_) | Op::Spool(_) => false,
+            Op::Recode(_) | Op::Stream(_) | Op::Reuse { .. } => false,
             Op::Values(rows) => rows.iter().flatten().any(test),
             Op::Calc { filter, project } => filter.iter().chain(project).any(test),
             Op::Window(Window { windowing: Windowing::Session { partition, .. }, time, .. }) => {

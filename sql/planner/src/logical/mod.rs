@@ -12,7 +12,7 @@ mod over;
 mod partial;
 mod pattern;
 mod rel;
-mod spool;
+mod reuse;
 mod temporal;
 mod unnest;
 
@@ -26,5 +26,5 @@ pub use op::{
 };
 pub use partial::narrowed_sum;
 pub use rel::{Field, Rel, Role};
-pub use spool::SpoolId;
+pub use reuse::ReuseId;
 pub use temporal::Versions;

@@ -14,7 +14,7 @@ use flott_table::window::{Grid, Shift};
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
-use super::spool::SpoolId;
+use super::reuse::ReuseId;
 use crate::lookup::LookupTable;
 use crate::table::Source;
 
@@ -264,5 +264,9 @@ pub enum Op {
     /// `PROCESS_STREAM` or `ASSIGN_WATERMARKS`.
     Stream(StreamStep),
     /// Its input, computed once for all copies of this node.
-    Spool(SpoolId),
+    Reuse {
+        id: ReuseId,
+        /// Whether it only supplies the outer values of a subquery.
+        is_copy: bool,
+    },
 }

@@ -207,7 +207,7 @@ impl Rel {
             Op::Rank { partition, order, limit } => next().rank(partition, order, limit),
             Op::Recode(recode) => next().recode(recode),
             Op::Sort(order) => next().sort(order),
-            Op::Spool(id) => next().spool(id),
+            Op::Reuse { id, is_copy } => next().reuse(id, is_copy),
             Op::Over(over) => next().analyze(over),
             Op::Match(pattern) => next().recognize(pattern),
             Op::Scan(_) | Op::Lookup(_) | Op::Values(_) | Op::First { .. } | Op::Stream(_) => {

@@ -15,7 +15,7 @@ use flott_schema::Result;
 use flott_types::{Type, ZoneId};
 
 use super::inequality::Inequality;
-use crate::exprs::{ExprExt, columns, conjuncts, inequalities, is_constant, widens, without_casts};
+use crate::exprs::{ExprExt, columns, conjuncts, inequalities, is_constant, scale_of, widens, without_casts};
 use crate::logical::of_one_side;
 
 /// Of the inequalities in one direction, so many are looked at.
@@ -166,12 +166,11 @@ fn before_casts(value: &Expr) -> &Expr {
 
 /// For `one - other <= most`: both operands, and how much larger `one` can be.
 fn difference(value: &Expr, most: f64) -> Option<([Expr; 2], f64)> {
-    let scale = |ty: &Type| if let Type::Decimal(_, scale) = ty { *scale } else { 0 };
     match before_casts(value).as_call()? {
         ("-", [one, other]) if one.ty.is_numeric() && other.ty.is_numeric() => {
             let ty = &before_casts(value).ty;
             let is_rounded = match ty {
-                Type::Decimal(..) => scale(ty) < scale(&one.ty).max(scale(&other.ty)),
+                Type::Decimal(..) => scale_of(ty) < scale_of(&one.ty).max(scale_of(&other.ty)),
                 _ => *ty == Type::Float && one.ty != other.ty,
             };
             (!is_rounded).then(|| ([one.clone(), other.clone()], most))

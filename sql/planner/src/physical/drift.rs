@@ -99,7 +99,7 @@ impl Node {
     /// remember rows.
     pub fn retract_only(&mut self, used: &[usize]) {
         match &self.step {
-            Step::Calc { filter, project } if !self.remembers && self.spool.is_none() => {
+            Step::Calc { filter, project } if !self.remembers && self.reuse.is_none() => {
                 let computed =
                     project.iter().enumerate().filter(|(at, one)| used.contains(at) || one.can_fail());
                 let read = columns(filter.iter().chain(computed.map(|(_, one)| one)));

@@ -13,7 +13,7 @@ use super::keys::Key;
 use super::node::{Node, State, Step, shorten};
 use super::operator::Operator;
 use super::passing::may_fail_in_passing;
-use super::spool::SpooledColumns;
+use super::reuse::ReusedColumns;
 use crate::exprs::{ExprExt, columns, intern};
 use crate::former::Feature;
 use crate::logical::{Chain, Op, Rel};
@@ -22,7 +22,7 @@ use crate::table::Source;
 
 pub struct Lowering<'a> {
     pub settings: &'a PlannerSettings,
-    pub spooled: SpooledColumns,
+    pub reused: ReusedColumns,
 }
 
 /// When a keyed operator emits, and the changelog that results.
@@ -136,7 +136,7 @@ impl Lowering<'_> {
             Op::Over(over) => self.over(rel, over, needed, filter),
             Op::Recode(recode) => self.recode(rel, recode, needed),
             Op::Stream(step) => self.stream(rel, step, needed),
-            Op::Spool(id) => self.spool(rel, id, needed),
+            Op::Reuse { id, .. } => self.reuse(rel, id, needed),
             Op::Match(pattern) => self.pattern(rel, pattern, needed, with_before),
             _ => Err(Error::internal("a subquery is left after the optimizer")),
         }

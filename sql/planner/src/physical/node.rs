@@ -19,7 +19,7 @@ use super::keys::{Key, projected};
 use super::operator::Operator;
 use super::steps::{Batch, HashJoin, LookedUp, UnnestStep};
 use crate::exprs::{ExprExt, all_of};
-use crate::logical::{SpoolId, StreamStep};
+use crate::logical::{ReuseId, StreamStep};
 use crate::lookup::LookupTable;
 use crate::settings::PlannerSettings;
 use crate::table::{Sink, Source};
@@ -167,7 +167,7 @@ pub struct Node<S = Step> {
     pub keeps_metadata: bool,
     /// Set for the copies of a calc that must become one node.
     #[serde(skip)]
-    pub spool: Option<SpoolId>,
+    pub reuse: Option<ReuseId>,
 }
 
 pub fn shorten(mut text: String, bytes: usize) -> String {
@@ -221,7 +221,7 @@ impl<S> Node<S> {
             rows,
             place: self.place,
             keeps_metadata: self.keeps_metadata,
-            spool: None,
+            reuse: None,
         }
     }
 }
@@ -246,7 +246,7 @@ impl Node {
             rows: None,
             place: None,
             keeps_metadata: false,
-            spool: None,
+            reuse: None,
             inputs,
         }
     }
@@ -277,7 +277,7 @@ impl Node {
             return self;
         }
         if let Step::Calc { filter: first, project: below } = &self.step
-            && self.spool.is_none()
+            && self.reuse.is_none()
             && filter.iter().chain(&project).all(|expr| expr.can_inline(below))
         {
             let filter = first.iter().cloned().chain(filter.iter().map(|one| one.inline(below))).collect();

@@ -31,8 +31,8 @@ impl Plan {
 
     /// `originals` has for each node the position of the first one that equals it.
     fn add(&mut self, mut node: Node, is_joined: bool, originals: &mut Vec<usize>) -> usize {
-        let is_copy = |(other, _): &(Node, _)| other.spool == node.spool;
-        if let Some(at) = node.spool.as_ref().and_then(|_| self.nodes.iter().position(is_copy)) {
+        let is_copy = |(other, _): &(Node, _)| other.reuse == node.reuse;
+        if let Some(at) = node.reuse.as_ref().and_then(|_| self.nodes.iter().position(is_copy)) {
             return at;
         }
         let (start, feeds_join) = (self.nodes.len(), is_joined || matches!(node.step, Step::HashJoin(_)));
@@ -63,7 +63,7 @@ impl Plan {
         };
         let agrees = |other: &Node| {
             other.ttl == node.ttl
-                && other.spool == node.spool
+                && other.reuse == node.reuse
                 && !((other.remembers || node.remembers) && (other.keeps_metadata || node.keeps_metadata))
         };
         let original = self

@@ -14,9 +14,9 @@ use flott_table::aggregate::Function;
 use flott_types::Type;
 
 use super::decorrelation::running_join;
-use super::properties::{is_by_window, join_below, may_multiply};
+use super::properties::{is_by_window, join_below, keeps_all, may_multiply};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, columns, intern, is_exact, is_safe, predicate, rejects_nulls};
+use crate::exprs::{ExprExt, columns, intern, is_exact, is_plain_key, is_safe, predicate, rejects_nulls};
 use crate::logical::{Aggregate, Joining, Op, Rel, of_one_side};
 use crate::settings::PlannerSettings;
 use factors::Factors;
@@ -96,7 +96,7 @@ impl Grouping<'_> {
 
     /// The key that stands for an expression of one input. Above an outer join, only a column is sure to be NULL when padded.
     fn key(&self, expr: &Expr, side: usize, is_above: bool) -> Option<Expr> {
-        let may_compute = is_safe(expr) && is_exact(&expr.ty) && !(is_above && self.outer[1 - side]);
+        let may_compute = is_plain_key(expr) && !(is_above && self.outer[1 - side]);
         let own = (may_compute || expr.as_column().is_some()).then(|| of_one_side(expr, self.width()))?;
         own.filter(|own| own.0 == side).map(|own| own.1)
     }
@@ -303,8 +303,8 @@ fn weighted(call: Aggregate, weight: Expr) -> Option<Aggregate> {
 
 fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let Op::Group { keys, calls } = &rel.op else { return None };
-    let keeps_all = settings.state_ttl.is_zero() && rel.ttl_ms == [None; 2];
-    let suits_streams = keeps_all && (calls.is_empty() || rel.updates && settings.reduces_streams());
+    let suits_streams =
+        keeps_all(rel, settings) && (calls.is_empty() || rel.updates && settings.reduces_streams());
     (settings.uses_batch_operators() || !rel.is_batch && suits_streams).then_some(())?;
     let (mut keys, mut calls) = (keys.clone(), calls.clone());
     let exprs = keys.iter_mut().chain(calls.iter_mut().flat_map(Aggregate::exprs_mut));

@@ -16,6 +16,7 @@ mod partner_limit;
 mod predicate_pushdown;
 mod properties;
 mod reads;
+mod reuse_filters;
 mod rewrite;
 mod semi_join_reduction;
 mod stages;

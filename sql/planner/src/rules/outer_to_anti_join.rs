@@ -6,7 +6,7 @@
 use flott_expr::Expr;
 
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, inequalities, is_exact, is_safe, rejects_nulls};
+use crate::exprs::{ExprExt, inequalities, is_plain_key, rejects_nulls};
 use crate::logical::{Apply, Dependent, Joining, Op, Rel, Semi, Test, has_parameter, of_one_side, parameter};
 
 pub const RULE: Rewrite = Rewrite::Nodes(|rel| {
@@ -21,7 +21,7 @@ const SCOPE: usize = 0;
 fn has_one_inequality(join: &Rel, on: &[Expr]) -> bool {
     let Joining { keys, rest, .. } = Joining::of(&join.inputs, on);
     let side = |operand| of_one_side(operand, join.inputs[0].width()).map(|(side, _)| side);
-    let is_plain = |operand: &Expr| is_safe(operand) && is_exact(&operand.ty) && !has_parameter(operand);
+    let is_plain = |operand: &Expr| is_plain_key(operand) && !has_parameter(operand);
     let [condition] = &rest[..] else { return false };
     let [(small, large, _)] = inequalities(condition)[..] else { return false };
     let are_opposed = matches!([small, large].map(side), [Some(one), Some(other)] if one != other);

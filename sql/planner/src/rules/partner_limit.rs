@@ -6,9 +6,9 @@
 
 use flott_expr::Expr;
 
-use super::properties::{is_by_window, join_below, may_multiply, replace_join_below};
+use super::properties::{is_by_window, join_below, keeps_all, may_multiply, replace_join_below};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, columns, inequalities, is_exact, is_safe, widened_column};
+use crate::exprs::{ExprExt, columns, inequalities, is_plain_key, widened_column};
 use crate::logical::{Aggregate, Joining, Op, Order, Rel, Role, of_one_side};
 use crate::settings::PlannerSettings;
 
@@ -83,8 +83,9 @@ impl Reader {
             }
             _ => return None,
         };
-        let is_plain = |expr: &Expr| is_safe(expr) && is_exact(&expr.ty);
-        let are_plain = keys.iter().chain(order.iter().map(|key| &key.expr)).all(is_plain);
+        // Over updates the reader stores all its pairs, which would be several for each row.
+        (self.limit == 1 || order.is_empty() || join.is_batch || join.updates).then_some(())?;
+        let are_plain = keys.iter().chain(order.iter().map(|key| &key.expr)).all(is_plain_key);
         (are_plain && !keys.is_empty() && !is_by_window(input, &keys)).then_some(())?;
         // No row is late for a regular join.
         let mut rows = input.clone();
@@ -100,9 +101,9 @@ fn lifetime(join: &Rel) -> Option<i64> {
 }
 
 fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
-    let keeps_all = settings.state_ttl.is_zero() && rel.ttl_ms == [None; 2];
-    (settings.uses_batch_operators() || rel.updates && keeps_all && settings.reduces_streams())
-        .then_some(())?;
+    (settings.uses_batch_operators()
+        || rel.updates && keeps_all(rel, settings) && settings.reduces_streams())
+    .then_some(())?;
     let mut reader = Reader::of(rel)?;
     let order = reader.order.iter_mut().flatten().map(|key| &mut key.expr);
     let join = join_below(rel, &mut Vec::from_iter(reader.distinct.iter_mut().chain(order)))?;

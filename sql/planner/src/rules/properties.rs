@@ -2,9 +2,11 @@
 
 use flott_expr::Expr;
 
-use crate::exprs::{ExprExt, is_exact, widened_column};
+use super::reads::of_inputs;
+use crate::exprs::{ExprExt, columns, is_exact, widened_column};
 use crate::logical::estimate::Basis;
 use crate::logical::{Joining, Op, Rel};
+use crate::settings::PlannerSettings;
 
 /// With fewer rows on one side, testing all pairs costs less than the operators that would avoid it.
 const PAIRED_ROWS_MAX: f64 = 100.0;
@@ -69,10 +71,26 @@ pub fn is_repeatable(rel: &Rel, with_aggregates: bool) -> bool {
         && rel.inputs.iter().all(|input| is_repeatable(input, with_aggregates))
 }
 
-/// Whether two copies of it may have different rows.
-pub fn may_differ(rel: &Rel) -> bool {
-    let varies = !is_own_repeatable(rel, true) || rel.has_own_expr(&|expr| !expr.is_deterministic());
-    !matches!(rel.op, Op::Spool(_)) && (varies || rel.inputs.iter().any(may_differ))
+/// Whether two copies of it may have different rows, or give these expressions different values.
+pub fn may_differ<'a>(rel: &Rel, exprs: impl IntoIterator<Item = &'a Expr>) -> bool {
+    fn differs(rel: &Rel, read: &[bool]) -> bool {
+        let is_itself = match &rel.op {
+            Op::Reuse { .. } => return false,
+            Op::Calc { filter, project } => {
+                let computed = project.iter().zip(read).filter(|(_, is_read)| **is_read);
+                !computed.map(|(expr, _)| expr).chain(filter).all(Expr::is_deterministic)
+            }
+            _ => !is_own_repeatable(rel, true) || rel.has_own_expr(&|expr| !expr.is_deterministic()),
+        };
+        is_itself || rel.inputs.iter().zip(of_inputs(rel, read)).any(|(input, read)| differs(input, &read))
+    }
+    let read = columns(exprs);
+    differs(rel, &Vec::from_iter((0..rel.width()).map(|at| read.binary_search(&at).is_ok())))
+}
+
+/// Whether the state of a stream's node never expires.
+pub fn keeps_all(rel: &Rel, settings: &PlannerSettings) -> bool {
+    settings.state_ttl.is_zero() && rel.ttl_ms == [None; 2]
 }
 
 /// The join under a node's projections. The node's expressions are restated over that join.

@@ -15,6 +15,7 @@ pub enum Rewrite {
     Planned(fn(&mut Rel, &PlannerSettings)),
     /// Is called for the root.
     Tree(fn(&mut Rel)),
+    PlannedTree(fn(&mut Rel, &PlannerSettings)),
 }
 
 impl Rewrite {
@@ -31,12 +32,12 @@ impl Rewrite {
     }
 
     pub fn visit(self, rel: &mut Rel, settings: &PlannerSettings) {
-        if !matches!(self, Rewrite::Tree(_)) {
+        if !matches!(self, Rewrite::Tree(_) | Rewrite::PlannedTree(_)) {
             rel.inputs.iter_mut().for_each(|input| self.visit(input, settings));
         }
         match self {
             Rewrite::Tree(rewrite) | Rewrite::Nodes(rewrite) => rewrite(rel),
-            Rewrite::Planned(rewrite) => rewrite(rel, settings),
+            Rewrite::Planned(rewrite) | Rewrite::PlannedTree(rewrite) => rewrite(rel, settings),
         }
     }
 }

@@ -10,7 +10,7 @@ use super::rewrite::Rewrite;
 use super::{
     aggregate_pushdown, array_join, as_of_join, decorrelation, false_filter_elimination, join_elimination,
     join_reordering, null_safe_equality, or_expansion, or_factoring, outer_join_simplification,
-    outer_to_anti_join, partner_limit, predicate_pushdown, semi_join_reduction,
+    outer_to_anti_join, partner_limit, predicate_pushdown, reuse_filters, semi_join_reduction,
 };
 use crate::former::Feature;
 use crate::logical::Rel;
@@ -29,10 +29,11 @@ enum Applies {
     AvoidingPairs,
 }
 
-const RULES: [(&str, Applies, Rewrite); 14] = [
+const RULES: [(&str, Applies, Rewrite); 15] = [
     ("or_factoring", Applies::Always, or_factoring::RULE),
     ("outer_join_simplification", Applies::Always, outer_join_simplification::RULE),
     ("predicate_pushdown", Applies::Always, predicate_pushdown::RULE),
+    ("reuse_filters", Applies::Always, reuse_filters::RULE),
     ("false_filter_elimination", Applies::InBatch, false_filter_elimination::RULE),
     ("outer_to_anti_join", Applies::WithBatchOperators, outer_to_anti_join::RULE),
     ("join_elimination", Applies::InBatch, join_elimination::RULE),
@@ -55,6 +56,7 @@ pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
         outer_to_anti_join::ON_STREAMS.apply("outer_to_anti_join", &mut rel, settings);
     }
     let mut rel = decorrelation::remove(rel, settings)?;
+    reuse_filters::AS_WRITTEN.apply("reuse_filters", &mut rel, settings);
     if !settings.has(Feature::Optimizer) || settings.without_rewrites {
         return Ok(rel);
     }

@@ -11,6 +11,7 @@ use flott_types::Type;
 
 use crate::bind::errors::{error, unknown, unsupported_aggregate};
 use crate::bind::scope::{Clause, order};
+use crate::exprs::scale_of;
 use crate::logical::Order;
 
 pub struct Window {
@@ -51,10 +52,6 @@ fn completed(spec: &ast::WindowSpec, all: &[ast::NamedWindowDefinition]) -> Resu
     }
     base.order_by.extend_from_slice(&spec.order_by);
     Ok(ast::WindowSpec { window_frame: spec.window_frame.clone().or(base.window_frame), ..base })
-}
-
-fn scale_of(ty: &Type) -> u8 {
-    if let Type::Decimal(_, scale) = ty { *scale } else { 0 }
 }
 
 /// The unit of a `RANGE` with these offsets. It may cast the key, so that they are whole steps of it.

@@ -4,7 +4,7 @@ use flott_expr::Expr;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use crate::exprs::{ExprExt, is_exact, only_overflows, predicate, widens, without_casts};
+use crate::exprs::{ExprExt, is_exact, only_overflows, predicate, scale_of, widens, without_casts};
 use crate::logical::{Aggregate, as_parameter, of_one_side, parameter};
 
 pub struct Factors {
@@ -12,10 +12,6 @@ pub struct Factors {
     pub first: Aggregate,
     /// Reads the other input, and the result of `first` as a parameter.
     second: Aggregate,
-}
-
-fn scale(ty: &Type) -> u8 {
-    if let Type::Decimal(_, scale) = ty { *scale } else { 0 }
 }
 
 impl Factors {
@@ -43,7 +39,7 @@ impl Factors {
                 let argument = Some(value.replace(&mut |it| (it == own).then(|| results(&first))));
                 Some(Factors { second: Aggregate { argument, ..part.clone() }, first })
             }
-            (Function::Sum, "*") if scale(&value.ty) == scale(&one.ty) + scale(&other.ty) => {
+            (Function::Sum, "*") if scale_of(&value.ty) == scale_of(&one.ty) + scale_of(&other.ty) => {
                 let sum = Aggregate { argument: Some(own.clone()), ..part.clone() };
                 let first = sum.parts()?.remove(0);
                 let product = Expr::call("*", vec![partner.clone(), results(&first)]).ok()?;

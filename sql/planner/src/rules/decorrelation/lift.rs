@@ -78,12 +78,12 @@ impl Outer<'_> {
             Op::SemiJoin { kind, on } => self.semi_join(rel, [input(0)?, input(1)?], *kind, on),
             Op::Over(over) => self.over(rel, input(0)?, over),
             Op::Unnest(unnest) => self.unnest(input(0)?, unnest),
-            Op::Spool(id) => {
+            Op::Reuse { id, is_copy } => {
                 let mut part = input(0)?;
                 if !part.conditions.iter().all(Expr::is_deterministic) {
                     part = self.bound(part, Parameters::new())?;
                 }
-                Ok(Lifted { rel: part.rel.spool(id.clone()), ..part })
+                Ok(Lifted { rel: part.rel.reuse(id.clone(), *is_copy), ..part })
             }
             Op::Temporal(_) | Op::Match(_) | Op::Recode(_) | Op::Stream(_) => Err(located(
                 self.span,

@@ -6,6 +6,7 @@ use flott_expr::Expr;
 
 use super::outer::{Comparison, Lifted, Outer, equal};
 use super::running::Probes;
+use crate::exprs::ExprExt;
 use crate::logical::{Aggregate, Rel};
 use crate::rules::properties::{may_differ, may_multiply};
 
@@ -16,10 +17,12 @@ impl Outer<'_> {
         else {
             return None;
         };
+        let read = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
+        let read = Vec::from_iter(read.map(|expr| expr.inline(&part.columns)));
         let is_allowed = self.settings.uses_batch_operators()
             && self.settings.avoids_pairs()
             && kind != Probes::Values
-            && !may_differ(&part.rel)
+            && !may_differ(&part.rel, read.iter().chain(&part.conditions))
             && may_multiply(
                 &[self.rows.clone(), part.rel.clone()],
                 &self.beside(self.rows, &part.conditions),

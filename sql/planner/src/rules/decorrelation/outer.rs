@@ -26,7 +26,7 @@ pub struct Outer<'a> {
     pub span: Span,
     pub settings: &'a PlannerSettings,
     /// Is set when a copy of `rows` is read that may differ from them.
-    pub needs_spool: &'a Cell<bool>,
+    pub needs_reuse: &'a Cell<bool>,
 }
 
 /// A part of a subquery: `columns` of those rows of `rel` for which `conditions` hold. `rel` reads no parameter.
@@ -110,7 +110,7 @@ pub fn computed<'a>(rel: Rel, exprs: impl IntoIterator<Item = &'a mut Expr>) -> 
 /// Whether two readers of a relation may see different rows: ties are broken at will.
 fn is_arbitrary(rel: &Rel) -> bool {
     let is_itself = match &rel.op {
-        Op::Spool(_) => return false,
+        Op::Reuse { .. } => return false,
         Op::Rank { .. } | Op::Over(_) => true,
         Op::Calc { filter, .. } => !filter.iter().all(Expr::is_deterministic),
         _ => false,
@@ -248,8 +248,9 @@ impl Outer<'_> {
     /// One row, of no columns, for each value of these parameters.
     pub fn domain(&self, parameters: &Parameters) -> Lifted {
         let values = parameters.keys().map(|at| self.values[*at].clone()).collect();
-        let rel = all_values(self.rows, values);
-        self.needs_spool.set(self.needs_spool.get() || may_differ(&rel));
+        let mut rel = all_values(self.rows, values);
+        rel.mark_copies();
+        self.needs_reuse.set(self.needs_reuse.get() || may_differ(&rel, &rel.columns()));
         let rel = rel.key_set();
         let pairs = rel.columns().into_iter().zip(parameters.values().cloned());
         let conditions = pairs.map(|(column, parameter)| equal(NULL_SAFE, column, parameter)).collect();

@@ -31,7 +31,7 @@ fn replaced(
         rows,
         span: join.span,
         settings,
-        needs_spool: &Cell::default(),
+        needs_reuse: &Cell::default(),
     };
     let parameters = values.iter().enumerate().map(|(at, value)| parameter(SCOPE, at, value.ty.clone()));
     let mut both = [own.columns(), parameters.collect()];

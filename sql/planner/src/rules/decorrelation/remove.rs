@@ -8,7 +8,7 @@ use flott_syntax::{Span, located};
 use super::flags;
 use super::outer::{Outer, computed};
 use crate::exprs::{ExprExt, columns};
-use crate::logical::{Dependent, Op, Rel, SpoolId};
+use crate::logical::{Dependent, Op, Rel, ReuseId};
 use crate::settings::PlannerSettings;
 
 /// The joins for a subquery may repeat both of its inputs, so nesting can grow a tree exponentially.
@@ -49,13 +49,13 @@ fn without_subqueries(mut rel: Rel, settings: &PlannerSettings) -> Result<(Rel, 
     let mut base = base.unwrap_or_else(|| left.clone());
     // Taking the outer values from there keeps the subqueries of one `SELECT` from repeating each other.
     let is_in_base = columns(&apply.values).last().is_none_or(|last| *last < base.width());
-    let (rows, needs_spool) = (if is_in_base { &base } else { &left }, &Cell::new(false));
-    let outer = Outer { scope: apply.scope, values: &values, rows, span: rel.span, settings, needs_spool };
+    let (rows, needs_reuse) = (if is_in_base { &base } else { &left }, &Cell::new(false));
+    let outer = Outer { scope: apply.scope, values: &values, rows, span: rel.span, settings, needs_reuse };
     let mut joined = outer.joined(&apply.kind, left.clone(), subquery.clone())?;
-    if needs_spool.get() && settings.spools_outer_rows() {
+    if needs_reuse.get() && settings.reuses_outer_rows() {
         let (kept, mut values) = (left.width(), values.clone());
         let varying = values.iter_mut().filter(|value| !value.is_deterministic());
-        let rows = computed(left.clone(), varying).spool(SpoolId::default());
+        let rows = computed(left.clone(), varying).reuse(ReuseId::default(), false);
         let outer = Outer { values: &values, rows: &rows, ..outer };
         joined = outer.joined(&apply.kind.after(kept, rows.width() - kept), rows.clone(), subquery)?;
         let mut shown = joined.columns();

@@ -10,7 +10,7 @@ use flott_table::over::{Extent, Pick};
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
-use crate::exprs::{ExprExt, intern, is_exact, is_safe, predicate};
+use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate};
 use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, narrowed_sum};
 
 const WIDE: Type = Type::Decimal(38, 0);
@@ -66,9 +66,8 @@ impl Outer<'_> {
             && (rel.is_batch || rel.updates && is_time && self.settings.state_ttl.is_zero())
             // Otherwise the join is refused, and with a reason.
             && (!keys.is_empty() || part.rel.is_bounded && self.rows.is_bounded);
-        let is_plain = |one: &Expr| is_safe(one) && is_exact(&one.ty);
         let are_plain =
-            keys.iter().flat_map(|key| [&key.inner, &key.outer]).chain([inner, outer]).all(is_plain);
+            keys.iter().flat_map(|key| [&key.inner, &key.outer]).chain([inner, outer]).all(is_plain_key);
         is_allowed && are_plain && *name != "<>" && inner.ty == outer.ty
     }
 
