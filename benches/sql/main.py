@@ -424,7 +424,7 @@ def main() -> bool:
     add("--scale", type=float, default=1, help="the scale factor, or millions of rows; default: 1")
     shapes = ",".join(one.name for one in shop.SHAPES)
     add("--only", help=f"queries such as q4,q9, jobs of streams.py, ways of cliffs.py, a pattern of titles in everyday.py, or of {shapes}")
-    add("--runs", type=int, default=3, help="the cheapest run counts, in streams, circuits, network, everyday and rewrites the median; default: 3")
+    add("--runs", type=int, default=3, help="the cheapest counts, or the median in the suites up to rewrites; default: 3")
     add("--backends", default="hashmap,rocksdb", help="of Flink, in streams; default: hashmap,rocksdb")
     add("--seeds", type=int, nargs=2, default=[0, 500], metavar=("FIRST", "END"), help="of cliffs; default: 0 500")
     add("--seconds", type=float, default=300, help="Flott's time limit; default: 300")
