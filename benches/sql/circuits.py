@@ -10,8 +10,8 @@ import tpc
 from engines import Failure, duckdb
 
 JOBS = ("joins", "status", "leaders")
-# The changes in one transaction. The largest is Flink's mini-batch in the suite `streams`.
-STEPS = (1_000, 10_000, 50_000)
+# The changes in one transaction. Flink has mini-batches of 50,000 in the suite `streams`.
+STEPS = (1_000, 10_000, 50_000, 250_000)
 
 
 @dataclass
