@@ -410,6 +410,10 @@ impl<'a> Frame<'a> {
             None => text,
         };
         let show = |expr: &Expr| shorten(expr.show(&self.program.names));
+        // The planner wrote this check, so only its message means anything to the user.
+        if matches!(node.expr.kind, ExprKind::Call("$REQUIRE", _)) {
+            return ErrorCode::InvalidValue.error(fault.reason.to_string()).about(show(&node.expr));
+        }
         let mut message = format!("cannot compute {}", show(&node.expr));
         let mut joint = " for";
         for (at, arg) in call.args.iter().enumerate() {

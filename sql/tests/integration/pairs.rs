@@ -131,7 +131,8 @@ fn a_sum_overflows_only_if_its_result_does() {
         )
     };
     check(&[query("IF(a.k = 1, 1, 99)")], "Aggregate(key=[k]", &[&BATCH]);
-    assert!(rows(&BATCH, "", &query("a.k")).unwrap_err().contains("SUM overflows INT"));
+    let error = rows(&BATCH, "", &query("a.k")).unwrap_err();
+    assert!(error.contains("SUM overflows INT") && !error.contains("REQUIRE"), "{error}");
 }
 
 #[test]
