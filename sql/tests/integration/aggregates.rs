@@ -44,6 +44,27 @@ fn sessions_by_processing_time_close_with_the_input() {
     assert_eq!(STREAMING.table(ROWS, sql).unwrap()[1..], ["1 | 3 | FALSE"]);
 }
 
+/// A state of more than 1 MiB is in pages.
+#[test]
+fn a_large_group_has_its_exact_result() {
+    let setup = "CREATE TABLE t (id BIGINT, p AS PROCTIME()) WITH ('connector' = 'datagen', 'rows-per-second' = '100000000',
+          'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '99999');";
+    // The values are a permutation of the ids. In the changing table, the ids from 80,000 on replace the first ones.
+    let percentiles = "SELECT PERCENTILE(MOD(id * 7919, 100000), ARRAY[0, 0.5, 1]) FROM t";
+    let changing = "SELECT PERCENTILE(v, 0.5), LAST_VALUE(v), APPROX_COUNT_DISTINCT(v)
+        FROM (SELECT MAX(id) AS v FROM t GROUP BY MOD(id, 80000))";
+    let tight = |way| Way { more: "SET 'state.backend.rocksdb.memory.fixed-per-slot' = '1 mb';", ..way };
+    let session = format!("{percentiles} GROUP BY SESSION(p, INTERVAL '1' DAY)");
+    for (way, query, wanted) in [
+        (tight(STREAMING), percentiles, "[0.0, 49999.5, 99999.0]"),
+        (tight(BATCH), percentiles, "[0.0, 49999.5, 99999.0]"),
+        (tight(STREAMING), &session, "[0.0, 49999.5, 99999.0]"),
+        (STREAMING, changing, "59999.5 | 99999 | 80000"),
+    ] {
+        assert_eq!(way.table(setup, query).unwrap()[1..], [wanted], "{query}, {}", way.name);
+    }
+}
+
 #[test]
 fn bad_calls_and_values_are_named() {
     for (call, wanted) in [

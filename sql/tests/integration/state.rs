@@ -12,7 +12,7 @@ const OPEN: &str = "window_end > TIMESTAMP '2026-01-01 00:30:00'";
 
 /// A name, the operator and state, the job's query, and two queries with the same result: of the state `s`, and of the input.
 /// Without the last, the job's query `q` serves.
-const CASES: [[&str; 5]; 16] = [
+const CASES: [[&str; 5]; 17] = [
     [
         "sums",
         "GroupAggregate",
@@ -118,6 +118,13 @@ const CASES: [[&str; 5]; 16] = [
         "SELECT id, s FROM t a WHERE n > (SELECT AVG(n) FROM t WHERE k = a.k)",
         "SELECT k, id, s, n FROM s",
         "SELECT k, id, s, n FROM t",
+    ],
+    [
+        "paged",
+        "GroupAggregate",
+        "SELECT PERCENTILE(id * 30 + e, 0.9) AS p FROM t, UNNEST(ARRAY[0, 1, 2, 3, 4]) AS a (f), UNNEST(ARRAY[f, f + 5, f + 10, f + 15, f + 20]) AS b (e)",
+        "SELECT p FROM s",
+        "SELECT * FROM q",
     ],
     ["seen", "GroupAggregate", "SELECT COUNT(*) AS c FROM t", "SELECT c FROM s", "SELECT * FROM q"],
 ];

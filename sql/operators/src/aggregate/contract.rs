@@ -8,10 +8,11 @@ use flott_schema::{Error, Result};
 use flott_types::Type;
 
 use super::function::{Call, Function};
+use super::paged::Pages;
 use crate::row::token::{put_bytes, put_int, put_wide};
 use crate::row::{Values, float_of, is_added};
 
-/// With its result, a state then fits a row of the backend. Offsets within a state have 31 bits.
+/// With its result, a state in one vector then fits a row of the backend.
 pub const STATE_BYTES_MAX: usize = if cfg!(test) { 8 << 20 } else { 512 << 20 };
 
 /// The rows of a batch, for one call.
@@ -43,6 +44,16 @@ pub trait Aggregate {
 
     /// Appends one value, which may be NULL.
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()>;
+
+    /// Whether a result needs little of its state, so that a large state can be in pages.
+    fn is_pageable(&self) -> bool {
+        false
+    }
+
+    /// If so, the same code for states that may be there.
+    fn with_pages(&self, _pages: &Pages) -> Option<Box<dyn Aggregate>> {
+        None
+    }
 
     /// Adds the rows of another state, after its own.
     fn merge(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
@@ -89,12 +100,12 @@ pub trait Aggregate {
 
 #[inline]
 pub fn check_size(state: &[u8]) -> Result<()> {
-    if state.len() > STATE_BYTES_MAX { Err(too_large()) } else { Ok(()) }
+    if state.len() > STATE_BYTES_MAX { Err(too_large(STATE_BYTES_MAX)) } else { Ok(()) }
 }
 
 #[cold]
-pub fn too_large() -> Error {
-    Error::user(format!("an aggregate holds more than {} MiB for one group", STATE_BYTES_MAX >> 20))
+pub fn too_large(bytes_max: usize) -> Error {
+    Error::user(format!("an aggregate holds more than {} MiB for one group", bytes_max >> 20))
         .with_remedy("use a more selective key, or a window")
 }
 

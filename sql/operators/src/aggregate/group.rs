@@ -45,7 +45,7 @@ struct Grouping {
     distinct: Vec<Distinct>,
     extremes: Vec<Extremes>,
     states: Option<Stored>,
-    expires: bool,
+    ttl_ms: Option<i64>,
     /// Counts the groups begun with a time to live.
     generation: [i64; 1],
     saved: Maxima,
@@ -121,7 +121,7 @@ impl Group {
             extremes: Extremes::open_all(ctx, self, &budget, ttl_ms)?,
             states: Stored::open(ctx, OpenCalls::of_groups(&accumulators, self.retracts)?, &budget)?,
             accumulators,
-            expires: ttl_ms.is_some(),
+            ttl_ms,
             saved: Maxima::open(ctx, "groups.generation".into(), &mut generation)?,
             generation,
             deadlines: Deadlines::of_results(ctx, "groups", self.emit)?,
@@ -177,7 +177,7 @@ impl Grouping {
     fn accumulate(&mut self, batch: &ChangeBatch, slots: &[u32], deadlines: Option<&[i64]>) -> Result<()> {
         let mut masks = self.accumulators.masks(batch);
         let touched = (!self.extremes.is_empty()).then(|| Touched::of(&self.groups));
-        if self.expires {
+        if self.ttl_ms.is_some() {
             self.begin_generations();
         }
         for distinct in &mut self.distinct {
@@ -248,7 +248,7 @@ impl Grouping {
         self.accumulate(&batch, &slots, None)?;
         let (mut old, mut new) = (Vec::new(), Vec::new());
         // As in Flink, so that state downstream lives as long as the group. The plain DISTINCT of inserts cannot update.
-        let renews = self.expires && (self.spec.retracts || !self.spec.calls.is_empty());
+        let renews = self.ttl_ms.is_some() && (self.spec.retracts || !self.spec.calls.is_empty());
         for (slot, before) in self.groups.slots().zip(items(&before)) {
             let (_, key, value) = self.groups.get(slot);
             let (old, new) = (self.results(before, &mut old)?, self.results(value, &mut new)?);
@@ -298,6 +298,9 @@ impl Grouping {
 
 impl Stateful for Grouping {
     fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        if let Some(states) = &mut self.states {
+            states.sweep((&mut self.groups, &self.accumulators), self.ctx.task.now_ms(), self.ttl_ms)?;
+        }
         // Changes stay together, since they may cancel.
         match self.spec.retracts {
             true => self.take(batch, out)?,
@@ -310,7 +313,7 @@ impl Stateful for Grouping {
 
     fn begin(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
         // The row would expire unseen, and the next one would not retract it.
-        if !self.expires && matches!(self.spec.emit, Emit::Changes { .. }) {
+        if self.ttl_ms.is_none() && matches!(self.spec.emit, Emit::Changes { .. }) {
             self.push_empty_global()?;
         }
         self.output.flush(out)

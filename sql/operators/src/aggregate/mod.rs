@@ -2,6 +2,7 @@
 
 mod accumulators;
 mod arguments;
+mod bytes;
 mod contract;
 mod distinct;
 mod extension;
@@ -10,6 +11,7 @@ mod function;
 mod functions;
 mod group;
 mod local;
+mod paged;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -24,4 +26,6 @@ pub use function::{Call, Definition, Empty, Function, UserAggregate};
 pub use functions::open;
 pub use group::Group;
 pub use local::{Combining, Local};
+pub use paged::Pages;
+pub(crate) use paged::UNPAGED_BYTES_MAX;
 pub(crate) use stored::{OpenCalls, Stored};

@@ -2,6 +2,7 @@
 //!
 //! They share one part of a group's value: a version, then a result and a state for each call. A result is only there
 //! while somebody may read it. A large state is a row of another table, so that no batch copies it.
+//! A [paged](super::paged) state is a small handle here.
 
 use arrow_buffer::BooleanBuffer;
 
@@ -13,21 +14,26 @@ use super::accumulators::Accumulators;
 use super::contract::{Aggregate, Rows};
 use super::function::Call;
 use super::functions::{open, open_merging};
+use super::paged::{Pages, UNPAGED_BYTES_MAX, is_handle, stored_state};
 use crate::row::token::{NULL, put_bytes, put_int, take_bytes, take_null};
 use crate::state::{Budget, RecordTable};
 use crate::view::KeyGroup;
 
 const VERSION: u8 = 1;
+/// Of a part with a handle, which earlier releases must refuse.
+const PAGED_VERSION: u8 = 2;
 const LARGE: &str = "large-states";
 const INLINE_BYTES_MAX: usize = if cfg!(test) { 96 } else { 1024 };
 /// A larger buffer is not kept for the next batch.
 const KEPT_BYTES_MAX: usize = 4 * INLINE_BYTES_MAX;
+/// The pages of expired groups are looked for this often, or once in the time to live if that is longer.
+const SWEEP_MS: i64 = if cfg!(test) { 1 } else { 60_000 };
 
 /// The result and the state of each call in a part. `None` is a state that is stored apart.
 pub(super) fn entries(part: &[u8]) -> Result<impl Iterator<Item = (&[u8], Option<&[u8]>)>> {
     let mut rest = match part {
         [] => part,
-        [VERSION, rest @ ..] => rest,
+        [VERSION | PAGED_VERSION, rest @ ..] => rest,
         _ => return Err(Error::bad_input("the snapshot has aggregates of a later version of Flott")),
     };
     Ok(std::iter::from_fn(move || {
@@ -46,6 +52,16 @@ struct OpenCall {
     argument: Option<usize>,
     aggregate: Box<dyn Aggregate>,
     states: Vec<Vec<u8>>,
+    /// Set if its states may move there.
+    pages: Option<Pages>,
+}
+
+impl OpenCall {
+    #[inline]
+    fn clear(&mut self, group: usize) -> Result<()> {
+        let state = &mut self.states[group];
+        self.pages.iter().try_for_each(|pages| pages.free(state)).map(|()| state.clear())
+    }
 }
 
 /// The states of some groups, by number.
@@ -89,6 +105,8 @@ impl OpenCalls {
                 [] => {
                     let state =
                         state.map_or_else(|| group.record(LARGE, &apart), |state| Ok(state.into()))?;
+                    let state =
+                        if call.aggregate.is_pageable() { stored_state(group, state)? } else { state };
                     call.aggregate.results(&[&state], &mut part)?;
                 }
                 _ => put_bytes(result, &mut part),
@@ -101,7 +119,13 @@ impl OpenCalls {
 
     fn new(accumulators: &Accumulators, open: impl Fn(&Call) -> Result<Box<dyn Aggregate>>) -> Result<Self> {
         let one = |(at, call): (usize, &Call)| {
-            Ok(OpenCall { at, argument: call.argument, aggregate: open(call)?, states: Vec::new() })
+            Ok(OpenCall {
+                at,
+                argument: call.argument,
+                aggregate: open(call)?,
+                states: Vec::new(),
+                pages: None,
+            })
         };
         accumulators.open_calls().map(one).collect::<Result<_>>().map(OpenCalls)
     }
@@ -154,7 +178,8 @@ impl OpenCalls {
         part: &mut Vec<u8>,
     ) {
         part.clear();
-        part.push(VERSION);
+        let is_paged = |call: &OpenCall| call.pages.is_some() && is_handle(&call.states[group]);
+        part.push(if self.0.iter().any(is_paged) { PAGED_VERSION } else { VERSION });
         for (number, call) in self.0.iter().enumerate() {
             put_bytes(results.get_mut(number).map_or(&[], take_bytes), part);
             match &call.states[group] {
@@ -172,16 +197,47 @@ pub struct Stored {
     large: RecordTable,
     /// For each slot and call, its slot in `large`.
     apart: Vec<Option<u32>>,
+    /// `None` if no call uses them.
+    pages: Option<Pages>,
+    next_sweep_ms: i64,
 }
 
 impl Stored {
     /// `None` without calls.
-    pub fn open(ctx: &OperatorContext, calls: OpenCalls, budget: &Budget) -> Result<Option<Self>> {
+    pub fn open(ctx: &OperatorContext, mut calls: OpenCalls, budget: &Budget) -> Result<Option<Self>> {
         if calls.is_empty() {
             return Ok(None);
         }
         let large = RecordTable::open(ctx, LARGE, budget)?.sparing_large_values();
-        Ok(Some(Stored { calls, large, apart: Vec::new() }))
+        let pages = Pages::new(ctx, budget);
+        for call in &mut calls.0 {
+            if let Some(paged) = call.aggregate.with_pages(&pages) {
+                (call.aggregate, call.pages) = (paged, Some(pages.clone()));
+                pages.open()?;
+            }
+        }
+        let pages = calls.0.iter().find_map(|call| call.pages.clone());
+        Ok(Some(Stored { calls, large, apart: Vec::new(), pages, next_sweep_ms: i64::MIN }))
+    }
+
+    /// Deletes the pages of groups that have expired, if that is due. It ends the batch of `groups`.
+    pub fn sweep(
+        &mut self,
+        (groups, accumulators): (&mut RecordTable, &Accumulators),
+        now_ms: i64,
+        ttl_ms: Option<i64>,
+    ) -> Result<()> {
+        let Some(pages) = self.pages.as_ref().filter(|_| now_ms >= self.next_sweep_ms) else { return Ok(()) };
+        // Without a time to live, groups may have expired before a restore.
+        self.next_sweep_ms = ttl_ms.map_or(i64::MAX, |ttl_ms| now_ms.saturating_add(ttl_ms.max(SWEEP_MS)));
+        pages.sweep(|group, key| {
+            groups.begin()?;
+            let slot = groups.touch(group, key);
+            groups.fetch()?;
+            Ok(entries(accumulators.open_part(groups.get(slot).2))?
+                .filter_map(|entry| Some(entry.1?.to_vec()))
+                .collect())
+        })
     }
 
     fn large_slot(
@@ -205,6 +261,7 @@ impl Stored {
         self.apart.clear();
         self.apart.resize(slots * width, None);
         self.large.begin()?;
+        self.pages.iter().try_for_each(Pages::release)?;
         for slot in groups.slots() {
             let entries = entries(accumulators.open_part(groups.get(slot).2))?;
             for ((number, call), (_, state)) in self.calls.0.iter_mut().enumerate().zip(entries) {
@@ -241,12 +298,15 @@ impl Stored {
     ) -> Result<()> {
         let (width, mut key, mut part) = (self.calls.0.len(), Vec::new(), Vec::new());
         for slot in groups.slots() {
-            let has_ended = groups.get(slot).2.is_empty();
+            let (group, own, value) = groups.get(slot);
             for (number, call) in self.calls.0.iter_mut().enumerate() {
+                if value.is_empty() {
+                    call.clear(slot as usize)?;
+                }
                 let (state, apart) =
                     (&mut call.states[slot as usize], &mut self.apart[slot as usize * width + number]);
-                if has_ended {
-                    state.clear();
+                if let Some(pages) = call.pages.as_ref().filter(|_| state.len() > UNPAGED_BYTES_MAX) {
+                    pages.adopt(state, group, own)?;
                 }
                 if state.len() <= INLINE_BYTES_MAX {
                     *apart = None;
@@ -281,6 +341,9 @@ impl Stored {
         self.load(groups, accumulators)?;
         let (results, mut part) = (self.calls.results(groups.slots().len())?, Vec::new());
         let mut results = Vec::from_iter(results.iter().map(Vec::as_slice));
+        for call in &mut self.calls.0 {
+            groups.slots().try_for_each(|slot| call.clear(slot as usize))?;
+        }
         self.calls.resize(0);
         self.calls.resize(1);
         for slot in groups.slots() {
@@ -293,6 +356,7 @@ impl Stored {
     }
 
     pub fn freeze(&mut self) -> Result<()> {
+        self.pages.iter().try_for_each(Pages::freeze)?;
         self.large.freeze()
     }
 }

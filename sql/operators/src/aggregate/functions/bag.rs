@@ -7,8 +7,9 @@
 use flott_schema::Result;
 
 use super::hash::xxh64;
-use super::words::{add_i64, i64_at, set_i64, set_size, size_at};
-use crate::aggregate::contract::{STATE_BYTES_MAX, too_large};
+use super::words::{set_i64, set_size};
+use crate::aggregate::bytes::{Bytes, BytesMut};
+use crate::aggregate::contract::too_large;
 
 // The header.
 const FIRST: usize = 0;
@@ -40,97 +41,104 @@ pub enum Bag {
 }
 
 #[inline]
-fn value_at(bag: &[u8], entry: usize) -> &[u8] {
-    &bag[entry + VALUE..][..size_at(bag, entry + LENGTH) & !GAP]
+fn length_at(bag: &(impl Bytes + ?Sized), entry: usize) -> Result<usize> {
+    Ok(bag.size_at(entry + LENGTH)? & !GAP)
 }
 
 #[inline]
-fn is_gap(bag: &[u8], entry: usize) -> bool {
-    size_at(bag, entry + LENGTH) & GAP != 0
+fn value_at<B: Bytes + ?Sized>(bag: &B, entry: usize) -> Result<B::Slice<'_>> {
+    bag.slice(entry + VALUE, length_at(bag, entry)?)
 }
 
 #[inline]
-fn last_entry(bag: &[u8]) -> usize {
-    bag.len() - OVERHEAD - size_at(bag, bag.len() - 4)
+fn is_gap(bag: &(impl Bytes + ?Sized), entry: usize) -> Result<bool> {
+    Ok(bag.size_at(entry + LENGTH)? & GAP != 0)
 }
 
-/// The place of the offset of a value's oldest entry, or of the 0 that ends its chain.
 #[inline]
-fn link_of(bag: &[u8], value: &[u8]) -> usize {
-    let bucket = match size_at(bag, BUCKETS) {
+fn last_entry(bag: &(impl Bytes + ?Sized)) -> Result<usize> {
+    Ok(bag.size() - OVERHEAD - bag.size_at(bag.size() - 4)?)
+}
+
+/// The place of the offset of a value's oldest entry, or of the 0 that ends its chain. And that offset.
+#[inline]
+fn link_of(bag: &impl Bytes, value: &[u8]) -> Result<(usize, usize)> {
+    let bucket = match bag.size_at(BUCKETS)? {
         1 => 0,
         buckets => xxh64(value, 0) as usize & (buckets - 1),
     };
     let mut link = HEADER + 4 * bucket;
     loop {
-        match size_at(bag, link) {
-            entry if entry == 0 || value_at(bag, entry) == value => return link,
+        match bag.size_at(link)? {
+            entry if entry == 0 || *value_at(bag, entry)? == *value => return Ok((link, entry)),
             entry => link = entry + CHAIN,
         }
     }
 }
 
-fn start(bag: &mut Vec<u8>, values: usize) {
+fn start(bag: &mut impl BytesMut, values: usize) -> Result<()> {
     let buckets = if values <= UNHASHED_MAX { 1 } else { (2 * values).next_power_of_two() };
-    bag.resize(HEADER + 4 * buckets, 0);
-    set_size(bag, FIRST, HEADER + 4 * buckets);
-    set_size(bag, BUCKETS, buckets);
+    bag.resize_to(HEADER + 4 * buckets)?;
+    bag.set_size(FIRST, HEADER + 4 * buckets)?;
+    bag.set_size(BUCKETS, buckets)
 }
 
 /// The number of different values.
-pub fn distinct(bag: &[u8]) -> usize {
-    if bag.is_empty() { 0 } else { size_at(bag, VALUES) }
+pub fn distinct(bag: &(impl Bytes + ?Sized)) -> Result<usize> {
+    if bag.size() == 0 { Ok(0) } else { bag.size_at(VALUES) }
 }
 
-pub fn first(bag: &[u8]) -> Option<&[u8]> {
-    (!bag.is_empty()).then(|| value_at(bag, size_at(bag, FIRST)))
+/// The first or the last value.
+pub fn end<B: Bytes + ?Sized>(bag: &B, is_last: bool) -> Result<Option<B::Slice<'_>>> {
+    (bag.size() > 0)
+        .then(|| value_at(bag, if is_last { last_entry(bag) } else { bag.size_at(FIRST) }?))
+        .transpose()
 }
 
-pub fn last(bag: &[u8]) -> Option<&[u8]> {
-    (!bag.is_empty()).then(|| value_at(bag, last_entry(bag)))
-}
-
-pub fn has_several(bag: &[u8]) -> bool {
-    !bag.is_empty() && size_at(bag, FIRST) != last_entry(bag)
+pub fn has_several(bag: &(impl Bytes + ?Sized)) -> Result<bool> {
+    Ok(bag.size() > 0 && bag.size_at(FIRST)? != last_entry(bag)?)
 }
 
 impl Bag {
-    /// The values with their counts, which are 1 in a queue.
-    pub fn entries(self, bag: &[u8]) -> impl Iterator<Item = (&[u8], i64)> {
-        let mut next = if bag.is_empty() { 0 } else { size_at(bag, FIRST) };
-        std::iter::from_fn(move || {
-            while next < bag.len() {
-                let (entry, value) = (next, value_at(bag, next));
-                next += OVERHEAD + value.len();
-                if !is_gap(bag, entry) {
-                    return Some((value, if self == Bag::Counted { i64_at(bag, entry + COUNT) } else { 1 }));
-                }
+    /// Visits the values with their counts, which are 1 in a queue.
+    #[inline]
+    pub fn each<'a, B: Bytes + ?Sized>(
+        self,
+        bag: &'a B,
+        mut visit: impl FnMut(B::Slice<'a>, i64) -> Result<()>,
+    ) -> Result<()> {
+        let mut entry = if bag.size() == 0 { 0 } else { bag.size_at(FIRST)? };
+        while entry < bag.size() {
+            if !is_gap(bag, entry)? {
+                visit(
+                    value_at(bag, entry)?,
+                    if self == Bag::Counted { bag.i64_at(entry + COUNT)? } else { 1 },
+                )?;
             }
-            None
-        })
+            entry += OVERHEAD + length_at(bag, entry)?;
+        }
+        Ok(())
     }
 
     /// Returns whether the value is new. `count` is 1 for a queue.
     #[inline]
-    pub fn add(self, bag: &mut Vec<u8>, value: &[u8], count: i64) -> Result<bool> {
-        if bag.len() + value.len() > STATE_BYTES_MAX {
-            return Err(too_large());
+    pub fn add<B: BytesMut>(self, bag: &mut B, value: &[u8], count: i64) -> Result<bool> {
+        if bag.size() + value.len() > B::SIZE_MAX {
+            return Err(too_large(B::SIZE_MAX));
         }
-        if bag.is_empty() {
-            start(bag, 1);
-        } else if size_at(bag, VALUES) > size_at(bag, BUCKETS).max(UNHASHED_MAX) {
-            self.rebuild(bag);
+        if bag.size() == 0 {
+            start(bag, 1)?;
+        } else if bag.size_at(VALUES)? > bag.size_at(BUCKETS)?.max(UNHASHED_MAX) {
+            self.rebuild(bag)?;
         }
-        Ok(self.insert(bag, value, count))
+        self.insert(bag, value, count)
     }
 
     #[inline]
-    fn insert(self, bag: &mut Vec<u8>, value: &[u8], count: i64) -> bool {
-        let (link, entry) = (link_of(bag, value), bag.len());
-        let oldest = size_at(bag, link);
+    fn insert(self, bag: &mut impl BytesMut, value: &[u8], count: i64) -> Result<bool> {
+        let ((link, oldest), entry) = (link_of(bag, value)?, bag.size());
         if oldest != 0 && self == Bag::Counted {
-            add_i64(bag, oldest + COUNT, count);
-            return false;
+            return bag.add_i64(oldest + COUNT, count).map(|_| false);
         }
         let mut head = [0; VALUE];
         set_size(&mut head, LENGTH, value.len());
@@ -138,74 +146,71 @@ impl Bag {
             Bag::Counted => set_i64(&mut head, COUNT, count),
             Bag::Queued => set_size(&mut head, LAST_EQUAL, entry),
         }
-        bag.reserve(OVERHEAD + value.len());
-        bag.extend_from_slice(&head);
-        bag.extend_from_slice(value);
-        bag.extend_from_slice(&head[LENGTH..LENGTH + 4]);
+        bag.put(&head)?;
+        bag.put(value)?;
+        bag.put(&head[LENGTH..LENGTH + 4])?;
         if oldest == 0 {
-            let values = size_at(bag, VALUES);
-            set_size(bag, link, entry);
-            set_size(bag, VALUES, values + 1);
+            bag.set_size(link, entry)?;
+            bag.set_size(VALUES, bag.size_at(VALUES)? + 1)?;
         } else {
-            let previous = size_at(bag, oldest + LAST_EQUAL);
-            set_size(bag, previous + NEXT_EQUAL, entry);
-            set_size(bag, oldest + LAST_EQUAL, entry);
+            bag.set_size(bag.size_at(oldest + LAST_EQUAL)? + NEXT_EQUAL, entry)?;
+            bag.set_size(oldest + LAST_EQUAL, entry)?;
         }
-        oldest == 0
+        Ok(oldest == 0)
     }
 
     /// Removes the oldest occurrence, if there is one. Returns whether that was the only one.
     #[inline]
-    pub fn remove(self, bag: &mut Vec<u8>, value: &[u8]) -> bool {
-        if bag.is_empty() {
-            return false;
+    pub fn remove(self, bag: &mut impl BytesMut, value: &[u8]) -> Result<bool> {
+        if bag.size() == 0 {
+            return Ok(false);
         }
-        let link = link_of(bag, value);
-        let entry = size_at(bag, link);
-        if entry == 0 || self == Bag::Counted && add_i64(bag, entry + COUNT, -1) > 0 {
-            return false;
+        let (link, entry) = link_of(bag, value)?;
+        if entry == 0 || self == Bag::Counted && bag.add_i64(entry + COUNT, -1)? > 0 {
+            return Ok(false);
         }
-        let heir = if self == Bag::Queued { size_at(bag, entry + NEXT_EQUAL) } else { 0 };
-        let (chain, values) = (size_at(bag, entry + CHAIN), size_at(bag, VALUES));
+        let heir = if self == Bag::Queued { bag.size_at(entry + NEXT_EQUAL)? } else { 0 };
+        let (chain, values) = (bag.size_at(entry + CHAIN)?, bag.size_at(VALUES)?);
         if heir != 0 {
-            let last = size_at(bag, entry + LAST_EQUAL);
-            set_size(bag, heir + CHAIN, chain);
-            set_size(bag, heir + LAST_EQUAL, last);
-            set_size(bag, link, heir);
+            bag.set_size(heir + CHAIN, chain)?;
+            bag.set_size(heir + LAST_EQUAL, bag.size_at(entry + LAST_EQUAL)?)?;
+            bag.set_size(link, heir)?;
         } else if values == 1 {
-            bag.clear();
-            return true;
+            return bag.resize_to(0).map(|()| true);
         } else {
-            set_size(bag, link, chain);
-            set_size(bag, VALUES, values - 1);
+            bag.set_size(link, chain)?;
+            bag.set_size(VALUES, values - 1)?;
         }
-        set_size(bag, entry + LENGTH, value.len() | GAP);
+        bag.set_size(entry + LENGTH, value.len() | GAP)?;
         let (mut first, mut gap_bytes) =
-            (size_at(bag, FIRST), size_at(bag, GAP_BYTES) + OVERHEAD + value.len());
-        while is_gap(bag, first) {
-            first += OVERHEAD + value_at(bag, first).len();
+            (bag.size_at(FIRST)?, bag.size_at(GAP_BYTES)? + OVERHEAD + value.len());
+        while is_gap(bag, first)? {
+            first += OVERHEAD + length_at(bag, first)?;
         }
-        while is_gap(bag, last_entry(bag)) {
-            gap_bytes -= bag.len() - last_entry(bag);
-            bag.truncate(last_entry(bag));
+        while let last = last_entry(bag)?
+            && is_gap(bag, last)?
+        {
+            gap_bytes -= bag.size() - last;
+            bag.resize_to(last)?;
         }
-        set_size(bag, FIRST, first);
-        set_size(bag, GAP_BYTES, gap_bytes);
-        if 2 * gap_bytes > bag.len() || size_at(bag, BUCKETS) > 16 * values {
-            self.rebuild(bag);
+        bag.set_size(FIRST, first)?;
+        bag.set_size(GAP_BYTES, gap_bytes)?;
+        if 2 * gap_bytes > bag.size() || bag.size_at(BUCKETS)? > 16 * values {
+            self.rebuild(bag)?;
         }
-        heir == 0
+        Ok(heir == 0)
     }
 
-    pub fn add_all(self, bag: &mut Vec<u8>, later: &[u8]) -> Result<()> {
-        self.entries(later).try_for_each(|(value, count)| self.add(bag, value, count).map(drop))
+    pub fn add_all(self, bag: &mut impl BytesMut, later: &(impl Bytes + ?Sized)) -> Result<()> {
+        self.each(later, |value, count| self.add(bag, &value, count).map(drop))
     }
 
     /// Closes the gaps, and fits the buckets to the values.
     #[cold]
-    fn rebuild(self, bag: &mut Vec<u8>) {
-        let old = std::mem::replace(bag, Vec::with_capacity(bag.len()));
-        start(bag, distinct(&old));
-        self.entries(&old).for_each(|(value, count)| _ = self.insert(bag, value, count));
+    fn rebuild(self, bag: &mut impl BytesMut) -> Result<()> {
+        let mut old = std::mem::replace(bag, bag.spare());
+        start(bag, distinct(&old)?)?;
+        self.each(&old, |value, count| self.insert(bag, &value, count).map(drop))?;
+        old.resize_to(0)
     }
 }

@@ -189,8 +189,7 @@ impl Aggregate for Collect {
     }
 
     fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
-        Bag::Counted.remove(state, value);
-        Ok(())
+        Bag::Counted.remove(state, value).map(drop)
     }
 
     fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
@@ -198,16 +197,16 @@ impl Aggregate for Collect {
     }
 
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
-        put_int(bag::distinct(state) as i64, to);
-        for (value, count) in Bag::Counted.entries(state) {
+        put_int(bag::distinct(state)? as i64, to);
+        Bag::Counted.each(state, |value, count| {
             if count > i32::MAX.into() {
                 return Err(Error::bad_input("a count of COLLECT overflows INT")
                     .with_remedy("use GROUP BY and COUNT"));
             }
             to.extend_from_slice(value);
             put_int(count, to);
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

@@ -7,7 +7,9 @@ use flott_types::Type;
 
 use super::bag::{self, Bag};
 use super::words::{add_i64, i64_at, i128_at, set_i128};
+use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::function::{Definition, Empty, Growth, Kept, Retraction};
+use crate::aggregate::paged::Pageable;
 use crate::aggregate::{Aggregate, Call, Function, overflow, put_number};
 use crate::row::token::{NULL, put_int, take_bytes, take_int, take_wide};
 use crate::row::{Values, float_of};
@@ -175,15 +177,15 @@ impl Aggregate for DistinctSum {
     }
 
     fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
-        Self::with_parts(state, |bag, cell| match Bag::Counted.remove(bag, value) {
+        Self::with_parts(state, |bag, cell| match Bag::Counted.remove(bag, value)? {
             true => self.0.change(cell, value, -1),
             false => Ok(()),
         })
     }
 
     fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
-        let mut values = Bag::Counted.entries(&later[..later.len() - SUM_BYTES]);
-        values.try_for_each(|(value, count)| self.add_counted(state, value, count))
+        Bag::Counted
+            .each(&later[..later.len() - SUM_BYTES], |value, count| self.add_counted(state, value, count))
     }
 
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
@@ -192,27 +194,27 @@ impl Aggregate for DistinctSum {
 }
 
 /// The state is a counted bag.
+#[derive(Clone)]
 pub struct DistinctCount {
     /// Whether no rows give NULL.
     pub is_nullable: bool,
 }
 
-impl Aggregate for DistinctCount {
-    fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+impl Pageable for DistinctCount {
+    fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
         Bag::Counted.add(state, value, 1).map(drop)
     }
 
-    fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
-        Bag::Counted.remove(state, value);
-        Ok(())
+    fn retract_from(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
+        Bag::Counted.remove(state, value).map(drop)
     }
 
-    fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
+    fn combine_with(&self, state: &mut impl BytesMut, later: &(impl Bytes + ?Sized)) -> Result<()> {
         Bag::Counted.add_all(state, later)
     }
 
-    fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
-        match bag::distinct(state) {
+    fn result_of(&self, state: &(impl Bytes + ?Sized), to: &mut Vec<u8>) -> Result<()> {
+        match bag::distinct(state)? {
             0 if self.is_nullable => to.push(NULL),
             count => put_int(count as i64, to),
         }

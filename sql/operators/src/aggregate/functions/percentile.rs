@@ -4,6 +4,7 @@
 //! retraction counts negatively. A run ends with its length. Each run is more than twice as long as the next, so a value is
 //! merged a logarithmic number of times, and a rank is found by binary searches.
 
+use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use smallvec::SmallVec;
@@ -12,10 +13,12 @@ use flott_schema::{Error, Result};
 use flott_types::Type;
 
 use super::lists::fields;
-use super::words::{i64_at, set_i64, set_size, size_at};
+use super::words::{i64_at, set_i64, set_size};
+use crate::aggregate::Call;
 use crate::aggregate::arguments::{Packed, Written, field};
+use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::function::{Definition, Growth};
-use crate::aggregate::{Aggregate, Call};
+use crate::aggregate::paged::Pageable;
 use crate::row::token::{NULL, put_int, take_int, take_null};
 use crate::row::{Values, float_of};
 
@@ -51,6 +54,8 @@ fn pack(written: &[Written], _ignores_nulls: bool) -> Option<Packed> {
 const ENTRY: usize = 16;
 /// Up to this length, the last run takes a value in place.
 const INSERTED_MAX: usize = 32;
+/// The entries of a run that a merge reads at once.
+const BLOCK: usize = if cfg!(test) { 50 } else { 1024 };
 /// No count or sum of counts overflows below it.
 const ROWS_MAX: i64 = 1 << 53;
 // The header: the sum of all counts, then the length of the percentages, which follow.
@@ -58,47 +63,68 @@ const ROWS: usize = 0;
 const PERCENTAGES: usize = 8;
 const HEADER: usize = 12;
 
+/// Where a run is in its state.
 #[derive(Clone, Copy)]
-struct Run<'a>(&'a [[u8; ENTRY]]);
+struct Run {
+    start: usize,
+    len: usize,
+}
 
-impl Run<'_> {
+impl Run {
+    /// The run that ends at an offset.
     #[inline]
-    fn value(self, at: usize) -> i64 {
-        i64_at(&self.0[at], 0)
+    fn before(state: &(impl Bytes + ?Sized), end: usize) -> Result<Option<Run>> {
+        if end == HEADER + state.size_at(PERCENTAGES)? {
+            return Ok(None);
+        }
+        let len = state.size_at(end - 4)?;
+        Ok(Some(Run { start: end - 4 - ENTRY * len, len }))
+    }
+
+    #[inline]
+    fn value(self, state: &(impl Bytes + ?Sized), at: usize) -> Result<i64> {
+        state.i64_at(self.start + ENTRY * at)
     }
 
     /// The sum of the counts of the first entries.
     #[inline]
-    fn rows(self, entries: usize) -> i64 {
-        entries.checked_sub(1).map_or(0, |last| i64_at(&self.0[last], 8))
-    }
-
-    #[inline]
-    fn count(self, at: usize) -> i64 {
-        self.rows(at + 1) - self.rows(at)
+    fn rows(self, state: &(impl Bytes + ?Sized), entries: usize) -> Result<i64> {
+        if entries == 0 { Ok(0) } else { state.i64_at(self.start + ENTRY * entries - 8) }
     }
 
     /// The entries below a value, and those up to it. `within` has every entry that is in doubt.
     #[inline]
-    fn around(self, value: i64, within: Range<usize>) -> Range<usize> {
-        let below = within.start + self.0[within].partition_point(|entry| i64_at(entry, 0) < value);
-        below..below + usize::from(below < self.0.len() && self.value(below) == value)
+    fn around(self, state: &(impl Bytes + ?Sized), value: i64, within: Range<usize>) -> Result<Range<usize>> {
+        let (mut below, mut len) = (within.start, within.len());
+        while len > 0 {
+            let is_less = self.value(state, below + len / 2)? < value;
+            below = select_unpredictable(is_less, below + len.div_ceil(2), below);
+            len /= 2;
+        }
+        Ok(below..below + usize::from(below < self.len && self.value(state, below)? == value))
+    }
+
+    /// Some entries from one on.
+    fn block<B: Bytes + ?Sized>(self, state: &B, at: usize) -> Result<B::Slice<'_>> {
+        state.slice(self.start + ENTRY * at, ENTRY * BLOCK.min(self.len - at))
     }
 }
 
 /// The last run first.
-fn runs(state: &[u8]) -> impl Iterator<Item = Run<'_>> {
-    let mut rest = &state[HEADER + size_at(state, PERCENTAGES)..];
-    std::iter::from_fn(move || {
-        let end = rest.len().checked_sub(4)?;
-        let (earlier, run) = rest[..end].split_at(end - ENTRY * size_at(rest, end));
-        rest = earlier;
-        Some(Run(run.as_chunks().0))
-    })
+fn runs(state: &(impl Bytes + ?Sized)) -> Result<SmallVec<[Run; 24]>> {
+    let mut runs = SmallVec::<[Run; 24]>::new();
+    while let Some(run) = Run::before(state, runs.last().map_or(state.size(), |later| later.start))? {
+        runs.push(run);
+    }
+    Ok(runs)
 }
 
-fn end_run(state: &mut Vec<u8>, entries: usize) {
-    state.extend((entries > 0).then_some((entries as u32).to_le_bytes()).into_iter().flatten());
+fn put_run(state: &mut impl BytesMut, run: Run, from: &(impl Bytes + ?Sized)) -> Result<()> {
+    (0..run.len).step_by(BLOCK).try_for_each(|at| state.put(&run.block(from, at)?))
+}
+
+fn end_run(state: &mut impl BytesMut, entries: usize) -> Result<()> {
+    if entries == 0 { Ok(()) } else { state.put(&(entries as u32).to_le_bytes()) }
 }
 
 #[inline]
@@ -109,70 +135,100 @@ fn entry(value: i64, rows: i64) -> [u8; ENTRY] {
     entry
 }
 
-/// Merges the last runs until their lengths halve. Values whose counts cancel are dropped.
-fn settle(state: &mut Vec<u8>) {
-    loop {
-        let (Some(new), Some(old)) = (runs(state).next(), runs(state).nth(1)) else { return };
-        if old.0.len() > 2 * new.0.len() {
-            return;
-        }
-        let (mut merged, mut rows, mut at) = (Vec::with_capacity(old.0.len() + new.0.len()), 0, [0, 0]);
-        let next = |run: Run, at: usize| if at < run.0.len() { run.value(at) } else { i64::MAX };
-        while at[0] < old.0.len() || at[1] < new.0.len() {
-            let values = [next(old, at[0]), next(new, at[1])];
+/// Replaces the last two runs by one. Values whose counts cancel are dropped.
+fn merge(state: &mut impl BytesMut, both: [Run; 2]) -> Result<()> {
+    let (mut done, mut rows, mut total, mut earlier) = ([0, 0], [0, 0], 0, state.spare());
+    let mut merged = Vec::with_capacity((both[0].len + both[1].len).min(2 * BLOCK));
+    while done != both.map(|run| run.len) {
+        earlier.put(<[[u8; ENTRY]]>::as_flattened(&merged))?;
+        merged.clear();
+        let blocks = [both[0].block(state, done[0])?, both[1].block(state, done[1])?];
+        let (entries, mut at) = (blocks.each_ref().map(|block| block.as_chunks::<ENTRY>().0), [0, 0]);
+        // The end of a block stops the merge, unless its run ends there too.
+        let stops =
+            [0, 1].map(|side| entries[side].len() + usize::from(done[side] + BLOCK >= both[side].len));
+        while at[0] < stops[0] && at[1] < stops[1] && at != entries.map(<[_]>::len) {
+            let next = [0, 1].map(|side| entries[side].get(at[side]));
+            let values = next.map(|entry| entry.map_or(i64::MAX, |entry| i64_at(entry, 0)));
             let value = values[0].min(values[1]);
-            at = [0, 1].map(|side| at[side] + usize::from(values[side] == value));
-            let sum = old.rows(at[0]) + new.rows(at[1]);
-            if std::mem::replace(&mut rows, sum) != sum {
-                merged.push(entry(value, sum));
+            for side in 0..2 {
+                let is_taken = next[side].is_some() && values[side] == value;
+                let after = next[side].map_or(0, |entry| i64_at(entry, 8));
+                rows[side] = select_unpredictable(is_taken, after, rows[side]);
+                at[side] += usize::from(is_taken);
+            }
+            if std::mem::replace(&mut total, rows[0] + rows[1]) != total {
+                merged.push(entry(value, total));
             }
         }
-        state.truncate(state.len() - 8 - ENTRY * (old.0.len() + new.0.len()));
-        state.extend_from_slice(merged.as_flattened());
-        end_run(state, merged.len());
+        done = [done[0] + at[0], done[1] + at[1]];
     }
+    let first = Run { start: 0, len: earlier.size() / ENTRY };
+    state.resize_to(both[0].start)?;
+    put_run(state, first, &earlier)?;
+    earlier.resize_to(0)?;
+    state.put(merged.as_flattened())?;
+    end_run(state, first.len + merged.len())
 }
 
-fn change(state: &mut Vec<u8>, value: i64, count: i64) {
-    let Some(last) = runs(state).next().filter(|last| last.0.len() < INSERTED_MAX) else {
-        settle(state);
-        state.extend_from_slice(&entry(value, count));
+/// Merges the last runs until their lengths halve.
+fn settle(state: &mut impl BytesMut) -> Result<()> {
+    while let Some(new) = Run::before(state, state.size())?
+        && let Some(old) = Run::before(state, new.start)?
+        && old.len <= 2 * new.len
+    {
+        merge(state, [old, new])?;
+    }
+    Ok(())
+}
+
+#[inline]
+fn change(state: &mut impl BytesMut, value: i64, count: i64) -> Result<()> {
+    let Some(last) = Run::before(state, state.size())?.filter(|last| last.len < INSERTED_MAX) else {
+        settle(state)?;
+        state.put(&entry(value, count))?;
         return end_run(state, 1);
     };
-    let (mut len, place) = (last.0.len(), last.around(value, 0..last.0.len()));
-    let (start, before) = (state.len() - 4 - ENTRY * len, last.rows(place.start));
-    if place.is_empty() {
-        let (at, end) = (start + ENTRY * place.start, state.len());
-        state.extend_from_slice(&[0; ENTRY]);
-        state.copy_within(at..end, at + ENTRY);
-        state[at..at + ENTRY].copy_from_slice(&entry(value, before));
-        len += 1;
-        set_size(state, start + ENTRY * len, len);
-    }
-    for entry in &mut state[start..].as_chunks_mut::<ENTRY>().0[place.start..len] {
-        let rows = i64_at(entry, 8);
-        set_i64(entry, 8, rows + count);
-    }
+    state.edit_end(last.start, |state, start| {
+        let (mut len, entries) = (last.len, state[start..].as_chunks::<ENTRY>().0);
+        let place = entries.partition_point(|entry| i64_at(entry, 0) < value);
+        if entries.get(place).is_none_or(|entry| i64_at(entry, 0) != value) {
+            let before = place.checked_sub(1).map_or(0, |previous| i64_at(&entries[previous], 8));
+            let (at, end) = (start + ENTRY * place, state.len());
+            state.extend_from_slice(&[0; ENTRY]);
+            state.copy_within(at..end, at + ENTRY);
+            state[at..at + ENTRY].copy_from_slice(&entry(value, before));
+            len += 1;
+            set_size(state, start + ENTRY * len, len);
+        }
+        for entry in &mut state[start..].as_chunks_mut::<ENTRY>().0[place..len] {
+            let rows = i64_at(entry, 8);
+            set_i64(entry, 8, rows + count);
+        }
+    })
 }
 
 /// The value with this rank, from 1.
-fn select(runs: &[Run], rank: i64) -> i64 {
-    let mut ranges: SmallVec<[Range<usize>; 24]> = runs.iter().map(|run| 0..run.0.len()).collect();
-    let mut found = 0;
+fn select(state: &(impl Bytes + ?Sized), runs: &[Run], rank: i64) -> Result<i64> {
+    let mut ranges: SmallVec<[Range<usize>; 24]> = runs.iter().map(|run| 0..run.len).collect();
+    let (mut places, mut found) = (ranges.clone(), 0);
     loop {
         let widest = ranges.iter().zip(runs).max_by_key(|(range, _)| range.len());
-        let Some((range, run)) = widest.filter(|(range, _)| !range.is_empty()) else { return found };
-        let pivot = run.value(range.start + range.len() / 2);
-        let places: SmallVec<[Range<usize>; 24]> =
-            ranges.iter().zip(runs).map(|(range, run)| run.around(pivot, range.clone())).collect();
-        let is_enough = places.iter().zip(runs).map(|(place, run)| run.rows(place.end)).sum::<i64>() >= rank;
-        for (range, place) in ranges.iter_mut().zip(places) {
+        let Some((range, run)) = widest.filter(|(range, _)| !range.is_empty()) else { return Ok(found) };
+        let (pivot, mut rows) = (run.value(state, range.start + range.len() / 2)?, 0);
+        for ((place, range), run) in places.iter_mut().zip(&ranges).zip(runs) {
+            *place = run.around(state, pivot, range.clone())?;
+            rows += run.rows(state, place.end)?;
+        }
+        let is_enough = rows >= rank;
+        for (range, place) in ranges.iter_mut().zip(&places) {
             *range = if is_enough { range.start..place.start } else { place.end..range.end };
         }
         found = if is_enough { pivot } else { found };
     }
 }
 
+#[derive(Clone)]
 pub struct Percentile {
     is_array: bool,
 }
@@ -191,58 +247,58 @@ impl Percentile {
         Some((value, frequency, rest))
     }
 
-    fn count(state: &mut [u8], more: i64) -> Result<()> {
+    fn count(state: &mut impl BytesMut, more: i64) -> Result<()> {
         let rows =
-            i64_at(state, ROWS).checked_add(more).filter(|rows| *rows <= ROWS_MAX).ok_or_else(|| {
+            state.i64_at(ROWS)?.checked_add(more).filter(|rows| *rows <= ROWS_MAX).ok_or_else(|| {
                 Error::bad_input("the frequencies of PERCENTILE add up to more than 2^53; scale them down")
             })?;
-        set_i64(state, ROWS, rows);
-        Ok(())
+        state.set(ROWS, &rows.to_le_bytes())
     }
 }
 
-impl Aggregate for Percentile {
-    fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+impl Pageable for Percentile {
+    #[inline]
+    fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
         let Some((value, frequency, percentages)) = Self::read(value) else { return Ok(()) };
-        if state.is_empty() {
-            state.resize(HEADER, 0);
-            set_size(state, PERCENTAGES, percentages.len());
-            state.extend_from_slice(percentages);
+        if state.size() == 0 {
+            state.resize_to(HEADER)?;
+            state.set_size(PERCENTAGES, percentages.len())?;
+            state.put(percentages)?;
         }
         Self::count(state, frequency)?;
-        change(state, value, frequency);
-        Ok(())
+        change(state, value, frequency)
     }
 
-    fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
-        let Some((value, frequency, _)) = Self::read(value).filter(|_| !state.is_empty()) else {
+    fn retract_from(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
+        let Some((value, frequency, _)) = Self::read(value).filter(|_| state.size() > 0) else {
             return Ok(());
         };
         // Ranks rely on no value counting below zero.
-        let count_in = |run: Run| run.around(value, 0..run.0.len()).map(|at| run.count(at)).sum::<i64>();
-        match runs(state).map(count_in).sum::<i64>().min(frequency) {
-            0 => {}
-            count if count == i64_at(state, ROWS) => state.clear(),
-            count => {
-                Self::count(state, -count)?;
-                change(state, value, -count);
-            }
+        let mut count = 0;
+        for run in runs(state)? {
+            let place = run.around(state, value, 0..run.len)?;
+            count += run.rows(state, place.end)? - run.rows(state, place.start)?;
         }
-        Ok(())
+        match count.min(frequency) {
+            0 => Ok(()),
+            count if count == state.i64_at(ROWS)? => state.resize_to(0),
+            count => Self::count(state, -count).and_then(|()| change(state, value, -count)),
+        }
     }
 
-    fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
-        Self::count(state, i64_at(later, ROWS))?;
-        for run in Vec::from_iter(runs(later)).into_iter().rev() {
-            state.extend_from_slice(run.0.as_flattened());
-            end_run(state, run.0.len());
-            settle(state);
-        }
-        Ok(())
+    fn combine_with(&self, state: &mut impl BytesMut, later: &(impl Bytes + ?Sized)) -> Result<()> {
+        Self::count(state, later.i64_at(ROWS)?)?;
+        runs(later)?.into_iter().rev().try_for_each(|run| {
+            put_run(state, run, later)?;
+            end_run(state, run.len)?;
+            settle(state)
+        })
     }
 
-    fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
-        let mut percentages = if state.is_empty() { &[NULL] } else { &state[HEADER..] };
+    fn result_of(&self, state: &(impl Bytes + ?Sized), to: &mut Vec<u8>) -> Result<()> {
+        let stored =
+            (state.size() > 0).then(|| state.slice(HEADER, state.size_at(PERCENTAGES)?)).transpose()?;
+        let mut percentages = stored.as_deref().unwrap_or(&[NULL]);
         let count = match take_null(&mut percentages) {
             false if self.is_array => take_int(&mut percentages),
             is_null => i64::from(!is_null),
@@ -254,16 +310,16 @@ impl Aggregate for Percentile {
         if self.is_array {
             put_int(count, to);
         }
-        let runs: SmallVec<[Run; 24]> = runs(state).collect();
+        let runs = runs(state)?;
         for _ in 0..count {
             let percentage = (!take_null(&mut percentages)).then(|| float_of(take_int(&mut percentages)));
             let Some(percentage) = percentage.filter(|percentage| (0.0..=1.0).contains(percentage)) else {
                 return Err(Error::bad_input("a percentage of PERCENTILE is not between 0 and 1"));
             };
-            let position = percentage * (i64_at(state, ROWS) - 1) as f64 + 1.0;
+            let position = percentage * (state.i64_at(ROWS)? - 1) as f64 + 1.0;
             let (lower, higher) = (position.floor(), position.ceil());
-            let low = select(&runs, lower as i64);
-            let high = if lower == higher { low } else { select(&runs, higher as i64) };
+            let low = select(state, &runs, lower as i64)?;
+            let high = if lower == higher { low } else { select(state, &runs, higher as i64)? };
             let between = (higher - position) * float_of(low) + (position - lower) * float_of(high);
             put_int(if low == high { low } else { Values::of_float(between) }, to);
         }

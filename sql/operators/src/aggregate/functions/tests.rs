@@ -5,6 +5,7 @@ use flott_types::{Column, Type};
 
 use super::hash::xxh64;
 use super::open;
+use crate::aggregate::paged::tests::pages;
 use crate::aggregate::{Call, Function, Group};
 use crate::row::token::{NULL, put_int, take_int};
 use crate::row::{Values, float_of};
@@ -68,9 +69,13 @@ fn random_additions_retractions_and_merges_give_the_naive_results() {
             },
         ),
     ];
-    for (seed, (call, encode, naive)) in (0..3).flat_map(|seed| cases.iter().map(move |case| (seed, case))) {
-        let (random, aggregate) = (&mut Random(seed), open(call, true).unwrap());
-        let (mut state, mut live, values) = (Vec::new(), Vec::new(), [3, 40, 9000][seed as usize]);
+    for (seed, (call, encode, naive)) in (0..6).flat_map(|seed| cases.iter().map(move |case| (seed, case))) {
+        let (random, plain, pages) = (&mut Random(seed), open(call, true).unwrap(), pages());
+        let (is_paged, aggregate) = match plain.with_pages(&pages) {
+            Some(paged) if seed >= 3 => (true, paged),
+            _ => (false, plain),
+        };
+        let (mut state, mut live, values) = (Vec::new(), Vec::new(), [3, 40, 9000][seed as usize % 3]);
         for step in 0..900 {
             let mut value = random.below(values) as i64;
             if !live.is_empty() && random.below(10) < if step < 400 { 2 } else { 9 } {
@@ -80,6 +85,9 @@ fn random_additions_retractions_and_merges_give_the_naive_results() {
             } else if step % 9 == 0 {
                 let mut later = Vec::new();
                 aggregate.add_all(&mut later, &[&encode(value), &encode(1)]).unwrap();
+                if is_paged && step % 2 == 1 {
+                    pages.adopt(&mut later, 0, &[]).unwrap();
+                }
                 aggregate.merge(&mut state, &later).unwrap();
                 live.extend([value, 1]);
             } else {

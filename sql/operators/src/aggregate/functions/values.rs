@@ -5,7 +5,9 @@ use flott_types::Type;
 
 use super::bag::{self, Bag};
 use crate::aggregate::Aggregate;
+use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::function::{Definition, Growth, Kept, Retraction};
+use crate::aggregate::paged::Pageable;
 use crate::row::token::NULL;
 
 pub const FUNCTIONS: &[Definition] = &[
@@ -75,28 +77,27 @@ impl Aggregate for One {
 }
 
 /// The same over retractions. The state is a queued bag.
+#[derive(Clone)]
 struct Ends(Which);
 
-impl Aggregate for Ends {
-    fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+impl Pageable for Ends {
+    fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
         Bag::Queued.add(state, value, 1).map(drop)
     }
 
-    fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
-        Bag::Queued.remove(state, value);
-        Ok(())
+    fn retract_from(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
+        Bag::Queued.remove(state, value).map(drop)
     }
 
-    fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
+    fn combine_with(&self, state: &mut impl BytesMut, later: &(impl Bytes + ?Sized)) -> Result<()> {
         Bag::Queued.add_all(state, later)
     }
 
-    fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
-        if self.0 == Which::Single && bag::has_several(state) {
+    fn result_of(&self, state: &(impl Bytes + ?Sized), to: &mut Vec<u8>) -> Result<()> {
+        if self.0 == Which::Single && bag::has_several(state)? {
             return Err(not_single());
         }
-        let value = if self.0 == Which::Last { bag::last(state) } else { bag::first(state) };
-        to.extend_from_slice(value.unwrap_or(&[NULL]));
+        to.extend_from_slice(bag::end(state, self.0 == Which::Last)?.as_deref().unwrap_or(&[NULL]));
         Ok(())
     }
 }
@@ -122,8 +123,7 @@ impl Aggregate for Replayed {
     }
 
     fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
-        self.bag().remove(state, value);
-        Ok(())
+        self.bag().remove(state, value).map(drop)
     }
 
     fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
@@ -131,15 +131,18 @@ impl Aggregate for Replayed {
     }
 
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
-        let (mut values, mut inner) = (self.bag().entries(state).map(|(value, _)| value), Vec::new());
-        let mut some = Vec::new();
-        loop {
-            some.clear();
-            some.extend(values.by_ref().take(REPLAYED_MAX));
-            if some.is_empty() {
-                return self.inner.result(&inner, to);
+        let (mut some, mut inner) = (Vec::new(), Vec::new());
+        self.bag().each(state, |value, _| {
+            if some.len() == REPLAYED_MAX {
+                self.inner.add_all(&mut inner, &some)?;
+                some.clear();
             }
+            some.push(value);
+            Ok(())
+        })?;
+        if !some.is_empty() {
             self.inner.add_all(&mut inner, &some)?;
         }
+        self.inner.result(&inner, to)
     }
 }

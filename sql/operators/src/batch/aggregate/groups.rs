@@ -31,7 +31,7 @@ impl Groups {
     pub fn new(layout: &Rc<Layout>) -> Self {
         let mut accumulators: Vec<Box<dyn Accumulator>> = match layout.counts_live {
             true => vec![Box::new(Counts::live())],
-            false => layout.calls.iter().map(accumulator).collect(),
+            false => layout.calls.iter().map(|call| accumulator(call, &layout.pages)).collect(),
         };
         accumulators.iter_mut().for_each(|all| all.resize(layout.keys.is_empty().into()));
         Groups { layout: layout.clone(), table: KeyTable::new(&layout.keys), accumulators, taken: 0 }

@@ -17,7 +17,7 @@ use flott_schema::Result;
 use flott_types::Type;
 
 use super::accumulators::STATE_COLUMNS;
-use crate::aggregate::{Call, Function};
+use crate::aggregate::{Call, Function, Pages};
 use crate::batch::keys::conform;
 
 /// Groups insert-only rows by their first columns. Emits the keys, then the results.
@@ -46,6 +46,8 @@ pub struct Layout {
     pub state_width: usize,
     /// What other batches feed, by their width.
     pub feeds: Vec<(usize, Vec<Feed>)>,
+    /// Where large states go, with a key group of this task. `None` if states go to another task.
+    pub pages: Option<(Pages, u16)>,
 }
 
 fn position(list: &mut Vec<usize>, from: usize, item: usize) -> usize {
@@ -64,7 +66,7 @@ fn feed((accumulator, call): (usize, &Call)) -> Feed {
 
 impl HashAggregate {
     /// The main table comes first.
-    pub(super) fn layouts(&self) -> Vec<Rc<Layout>> {
+    pub(super) fn layouts(&self, pages: Option<(Pages, u16)>) -> Vec<Rc<Layout>> {
         let Self { keys, calls, input } = self;
         let mut plain = Vec::new();
         // For each DISTINCT argument: the keys, itself and its filters; and what the rows of its table feed.
@@ -93,6 +95,7 @@ impl HashAggregate {
             reads: (!plain.is_empty() || distinct.is_empty()).then(|| (0..input.len()).collect()),
             state_width: base,
             feeds: vec![(input.len(), plain)],
+            pages,
         };
         let mut others = Vec::new();
         for ((reads, feeds), table) in distinct.into_iter().zip(1..) {
@@ -112,6 +115,7 @@ impl HashAggregate {
                 state_width: base + table,
                 feeds: vec![(reads.len(), calls.iter().enumerate().map(feed).collect())],
                 reads: Some(reads),
+                pages: None,
                 calls,
             });
         }

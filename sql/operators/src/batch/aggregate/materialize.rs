@@ -30,6 +30,7 @@ impl Materializing {
             keys: types.to_vec(),
             calls: Vec::new(),
             counts_live: true,
+            pages: None,
             reads: Some((0..width).collect()),
             state_width: width + STATE_COLUMNS,
             feeds: vec![(width + 1, vec![Feed { accumulator: 0, argument: Some(width), filter: None }])],

@@ -7,8 +7,9 @@ use flott_types::Type;
 
 use super::layout::{HashAggregate, padded};
 use super::spilling::{Progress, Spilling};
+use crate::aggregate::Pages;
 use crate::batch::runner::BatchOperator;
-use crate::state::Keys;
+use crate::state::{Budget, Keys};
 
 /// Takes rows, and the accumulators of [`super::PartialAggregating`].
 pub struct Aggregating {
@@ -24,7 +25,7 @@ impl Aggregating {
         Aggregating {
             input: spec.input.clone(),
             tables: spec
-                .layouts()
+                .layouts(Some((Pages::new(ctx, &Budget::default()), ctx.task.key_groups().start as u16)))
                 .into_iter()
                 .map(|layout| Spilling::new(ctx, ctx.lease(), layout))
                 .collect(),

@@ -39,7 +39,7 @@ impl PartialAggregating {
         let helps = spec.calls.iter().all(|call| call.function.merges() && !call.function.is_ordered());
         PartialAggregating {
             input: spec.input.clone(),
-            layouts: spec.layouts(),
+            layouts: spec.layouts(None),
             tables: Vec::new(),
             full: Vec::new(),
             lease: (ctx.task.parallelism > 1 && helps).then(|| ctx.lease()),

@@ -1,5 +1,6 @@
 //! The accumulators of a function that has no loops of its own: one state for each group.
 
+use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use flott_dataflow::columnar::{Kinds, RowKind};
 use flott_schema::Result;
 
 use super::accumulators::{Accumulator, Rows};
-use crate::aggregate::{self, Aggregate, Call};
+use crate::aggregate::{self, Aggregate, Call, Pages, UNPAGED_BYTES_MAX};
 use crate::row::Output;
 use crate::row::token::items;
 
@@ -19,7 +20,9 @@ pub struct States {
     /// Without DISTINCT, which has a table of its own.
     call: Call,
     /// Opened by the first use, which can fail.
-    aggregate: std::cell::OnceCell<Box<dyn Aggregate>>,
+    aggregate: OnceCell<Box<dyn Aggregate>>,
+    /// With their key group. `None` if states go to another task.
+    pages: Option<(Pages, u16)>,
     states: Vec<Vec<u8>>,
     /// The capacity of each state when it was last counted, and the sum of those.
     counted: Vec<u32>,
@@ -27,24 +30,41 @@ pub struct States {
 }
 
 impl States {
-    pub fn new(call: &Call) -> Self {
-        let call = Call { is_distinct: false, ..call.clone() };
-        States { call, aggregate: Default::default(), states: Vec::new(), counted: Vec::new(), heap_bytes: 0 }
+    pub fn new(call: &Call, pages: Option<(Pages, u16)>) -> Self {
+        let (call, aggregate) = (Call { is_distinct: false, ..call.clone() }, OnceCell::new());
+        States { call, aggregate, pages, states: Vec::new(), counted: Vec::new(), heap_bytes: 0 }
     }
 
-    fn open<'a>(call: &Call, cell: &'a std::cell::OnceCell<Box<dyn Aggregate>>) -> Result<&'a dyn Aggregate> {
-        match cell.get() {
-            Some(aggregate) => Ok(&**aggregate),
-            None => aggregate::open(call, false).map(|aggregate| &**cell.get_or_init(|| aggregate)),
+    fn open<'a>(
+        (call, pages): (&Call, &Option<(Pages, u16)>),
+        cell: &'a OnceCell<Box<dyn Aggregate>>,
+    ) -> Result<&'a dyn Aggregate> {
+        if let Some(aggregate) = cell.get() {
+            return Ok(&**aggregate);
         }
+        let plain = aggregate::open(call, false)?;
+        let paged = pages.as_ref().and_then(|(pages, _)| plain.with_pages(pages));
+        Ok(&**cell.get_or_init(|| paged.unwrap_or(plain)))
     }
 
-    fn count(&mut self, rows: &Rows) {
+    /// Moves large states into pages, and counts the memory of the others.
+    fn count(&mut self, rows: &Rows) -> Result<()> {
+        let (pages, mut moved) = (
+            self.pages.as_ref().filter(|_| self.aggregate.get().is_some_and(|code| code.is_pageable())),
+            Ok(()),
+        );
         rows.each(|_, group| {
-            let bytes = self.states[group].capacity();
+            let state = &mut self.states[group];
+            if let Some((pages, key_group)) =
+                pages.filter(|_| state.len() > UNPAGED_BYTES_MAX && moved.is_ok())
+            {
+                moved = pages.adopt(state, *key_group, &[]).map(drop);
+            }
+            let bytes = state.capacity();
             self.heap_bytes =
                 self.heap_bytes + bytes - std::mem::replace(&mut self.counted[group], bytes as u32) as usize;
         });
+        moved.and_then(|()| pages.map_or(Ok(()), |(pages, _)| pages.release()))
     }
 }
 
@@ -58,10 +78,9 @@ impl Accumulator for States {
         let only = if rows.ids.is_none() { vec![0; rows.len] } else { Vec::new() };
         let mask = &rows.mask.clone().unwrap_or_else(|| BooleanBuffer::new_set(rows.len));
         let (slots, kinds) = (rows.ids.unwrap_or(&only), &Kinds::Same(RowKind::Insert));
-        let aggregate = Self::open(&self.call, &self.aggregate)?;
+        let aggregate = Self::open((&self.call, &self.pages), &self.aggregate)?;
         aggregate.update(&mut self.states, &aggregate::Rows { values, slots, mask, kinds })?;
-        self.count(rows);
-        Ok(())
+        self.count(rows)
     }
 
     fn states(&self, groups: Range<usize>) -> Vec<ArrayRef> {
@@ -69,21 +88,21 @@ impl Accumulator for States {
     }
 
     fn merge(&mut self, rows: &Rows, states: &[ArrayRef]) -> Result<()> {
-        let (aggregate, later) = (Self::open(&self.call, &self.aggregate)?, states[0].as_binary_view());
+        let (aggregate, later) =
+            (Self::open((&self.call, &self.pages), &self.aggregate)?, states[0].as_binary_view());
         let mut merged = Ok(());
         rows.each(|row, group| {
             if merged.is_ok() {
                 merged = aggregate.merge(&mut self.states[group], later.value(row));
             }
         });
-        self.count(rows);
-        merged
+        merged.and_then(|()| self.count(rows))
     }
 
     fn results(&self, groups: Range<usize>) -> Result<ArrayRef> {
         let (states, mut results) =
             (Vec::from_iter(self.states[groups].iter().map(Vec::as_slice)), Vec::new());
-        Self::open(&self.call, &self.aggregate)?.results(&states, &mut results)?;
+        Self::open((&self.call, &self.pages), &self.aggregate)?.results(&states, &mut results)?;
         let mut column = Output::new(&[self.call.result_type()]);
         items(&results).for_each(|result| column.push(RowKind::Insert, &[result]));
         Ok(column.finish()?.remove(0))

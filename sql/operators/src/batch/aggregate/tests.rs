@@ -135,7 +135,7 @@ fn a_table_gives_its_groups_up_when_its_memory_is_claimed() {
     let ctx =
         OperatorContext::new(TaskContext::new("job", "task", 0, 1, 128, settings).into(), "table", "table");
     let pool = flott_dataflow::memory::MemoryPool::new(AMPLE);
-    let (mut table, rival) = (Spilling::new(&ctx, pool.lease(), spec.layouts().remove(0)), pool.lease());
+    let (mut table, rival) = (Spilling::new(&ctx, pool.lease(), spec.layouts(None).remove(0)), pool.lease());
     let (input, mut found) = (Random(1).batches(&spec.input, 3000, 6000), Vec::new());
     for (at, batch) in input.iter().enumerate() {
         pool.resize(if at < input.len() / 2 { AMPLE } else { 100 << 10 });

@@ -1,0 +1,124 @@
+//! Large states in pages, so that they spill and a checkpoint writes only the pages that changed.
+//!
+//! The bytes of such a state are those that one vector would have. A *handle* takes its place in its group.
+
+mod array;
+mod table;
+#[cfg(test)]
+pub(super) mod tests;
+
+use flott_schema::Result;
+
+use super::bytes::{Bytes, BytesMut};
+use super::contract::Aggregate;
+use array::{Handle, Paged};
+pub use table::{Pages, stored_state};
+
+/// A larger state moves into pages, and stays there until it is empty.
+pub const UNPAGED_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
+
+/// An [`Aggregate`] whose result needs only a few bytes of its state. No state starts with eight bytes `0xff`.
+pub trait Pageable: Clone + 'static {
+    fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()>;
+
+    fn retract_from(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()>;
+
+    fn combine_with(&self, state: &mut impl BytesMut, later: &(impl Bytes + ?Sized)) -> Result<()>;
+
+    fn result_of(&self, state: &(impl Bytes + ?Sized), to: &mut Vec<u8>) -> Result<()>;
+}
+
+impl<Code: Pageable> Aggregate for Code {
+    #[inline]
+    fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+        self.add_to(state, value)
+    }
+
+    #[inline]
+    fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+        self.retract_from(state, value)
+    }
+
+    fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
+        self.combine_with(state, later)
+    }
+
+    fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
+        self.result_of(state, to)
+    }
+
+    fn is_pageable(&self) -> bool {
+        true
+    }
+
+    fn with_pages(&self, pages: &Pages) -> Option<Box<dyn Aggregate>> {
+        Some(Box::new(WithPages { code: self.clone(), pages: pages.clone() }))
+    }
+}
+
+pub fn is_handle(state: &[u8]) -> bool {
+    Handle::of(state).is_some()
+}
+
+/// Takes both plain states and handles.
+struct WithPages<Code> {
+    code: Code,
+    pages: Pages,
+}
+
+impl<Code: Pageable> WithPages<Code> {
+    fn change(
+        &self,
+        handle: Handle,
+        state: &mut Vec<u8>,
+        change: impl FnOnce(&mut Paged<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let mut paged = Paged { handle, pages: &self.pages };
+        change(&mut paged)?;
+        paged.handle.write(state);
+        if paged.size() == 0 { self.pages.free(state) } else { Ok(()) }
+    }
+}
+
+impl<Code: Pageable> Aggregate for WithPages<Code> {
+    fn is_pageable(&self) -> bool {
+        true
+    }
+
+    #[inline]
+    fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+        match Handle::of(state) {
+            Some(handle) => self.change(handle, state, |paged| self.code.add_to(paged, value)),
+            None => self.code.add_to(state, value),
+        }
+    }
+
+    #[inline]
+    fn retract(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+        match Handle::of(state) {
+            Some(handle) => self.change(handle, state, |paged| self.code.retract_from(paged, value)),
+            None => self.code.retract_from(state, value),
+        }
+    }
+
+    /// The pages of `later` are freed.
+    fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
+        match (Handle::of(state), Handle::of(later)) {
+            (None, None) => self.code.combine_with(state, later),
+            (Some(handle), None) => self.change(handle, state, |paged| self.code.combine_with(paged, later)),
+            (own, Some(other)) => {
+                let handle = own.map_or_else(|| self.pages.adopt(state, other.group(), &[]), Ok)?;
+                let more = Paged { handle: other, pages: &self.pages };
+                self.change(handle, state, |paged| self.code.combine_with(paged, &more))?;
+                self.pages.free(&mut later.to_vec())
+            }
+        }
+    }
+
+    fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
+        match Handle::of(state) {
+            Some(handle) => self.code.result_of(&Paged { handle, pages: &self.pages }, to),
+            None => self.code.result_of(state, to),
+        }
+    }
+}
