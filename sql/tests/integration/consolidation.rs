@@ -67,6 +67,18 @@ fn a_consolidated_backlog_gives_the_batch_result() {
     });
 }
 
+#[test]
+fn totals_that_wait_for_their_many_partners_reach_them_all() {
+    let setup = "CREATE TABLE t (id BIGINT, k AS MOD(id, 3)) WITH ('connector' = 'datagen', 'rows-per-second' = '100000000',
+        'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '30000');";
+    let query = "SELECT COUNT(*), SUM(MOD(id * total, 1009)) FROM t JOIN (SELECT k, SUM(id) AS total FROM t GROUP BY k) USING (k)";
+    let wanted = BATCH.table(setup, query).unwrap();
+    for tasks in [1, 2] {
+        same_rows(&wanted, &Way { tasks, batch_rows: 2000, ..STREAMING }.table(setup, query).unwrap())
+            .unwrap();
+    }
+}
+
 /// How many changes a job drops depends on its speed, so this reads the shell's summary of its vertices.
 #[test]
 fn only_jobs_that_may_skip_states_have_the_step() {

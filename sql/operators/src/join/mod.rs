@@ -3,6 +3,7 @@
 mod bounds;
 mod changes;
 mod clocked;
+mod deferred;
 mod dynamic_filter;
 mod hashed;
 mod interval;

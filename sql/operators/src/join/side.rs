@@ -189,6 +189,19 @@ impl Side {
         self.writes_flat && matches!(place, Place::Flat(slot) if self.flat.get(slot).2.len() > bytes)
     }
 
+    /// About how many rows were found, judging by the size of the first ones.
+    pub fn rows(&self, Found { at_hand, pages }: &Found) -> usize {
+        let of_place = |place: &Place| {
+            let value = match *place {
+                Place::Flat(slot) | Place::Span(slot, _) => self.flat.get(slot).2,
+                Place::Short(slot) => self.lists.keys.get(slot).2,
+                Place::Page(cursor) => return cursor.rows(),
+            };
+            entries(value).next().map_or(0, |first| value.len() / first.place.len())
+        };
+        at_hand.iter().chain([pages]).flatten().map(of_place).sum()
+    }
+
     /// Where the rows of a slot of `lists` start.
     #[inline]
     pub fn start(&self, slot: u32) -> Option<Place> {

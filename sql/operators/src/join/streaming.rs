@@ -7,10 +7,12 @@ use std::collections::VecDeque;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::changes::{Change, Items, cancel, changes, starts_update};
+use super::deferred::{Deferred, PARTNERS_MIN};
 use super::interval::{Expiry, Interval};
 use super::meeting::{Meeting, Run};
 use super::pairs::{PADDING, Shape, Stored, part_rows};
@@ -19,7 +21,7 @@ use super::search::{SMALL_LOG_BYTES, Search, Visits};
 use super::side::{Found, Layout, Place, Side};
 use crate::amend::{Matched, match_retractions};
 use crate::batch::join::ordered::Limits;
-use crate::lists::{Identity, Lists};
+use crate::lists::{Identity, Lists, is_long};
 use crate::row::{Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
@@ -42,6 +44,9 @@ pub struct StreamingJoin {
     /// Whether changes that cancel within a batch emit nothing. See [`Repeating`](crate::stateful::Repeating).
     #[serde(default)]
     pub cancels: bool,
+    /// Whether changes with many partners may wait for those that cancel them. It is set for each start.
+    #[serde(skip)]
+    pub defers: bool,
 }
 
 impl StreamingJoin {
@@ -52,7 +57,15 @@ impl StreamingJoin {
         varying: [Vec<usize>; 2],
         expiry: Option<[Expiry; 2]>,
     ) -> Self {
-        StreamingJoin { shape, retracts, varying, expiry, unique: Default::default(), cancels: false }
+        StreamingJoin {
+            shape,
+            retracts,
+            varying,
+            expiry,
+            unique: Default::default(),
+            cancels: false,
+            defers: false,
+        }
     }
 
     fn is_log(&self, side: usize) -> bool {
@@ -119,6 +132,9 @@ struct Joining {
     idle_timers: Vec<Deadlines>,
     /// Input that is not yet probed, with its side.
     waiting: Option<(usize, ChangeBatch)>,
+    deferred: [Deferred; 2],
+    /// Whether `waiting` has been deferred before.
+    has_waited: bool,
     current: Option<Part>,
     /// The rows of `current`, unless its side is a log or timed.
     items: Items,
@@ -142,6 +158,8 @@ impl Spec for StreamingJoin {
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
             idle_timers: idle.map(|name| Deadlines::open(ctx, name)).collect::<Result<_>>()?,
             waiting: None,
+            deferred: Default::default(),
+            has_waited: false,
             current: None,
             items: Items::default(),
             part_rows: [64; 2],
@@ -155,6 +173,10 @@ fn own_and_other(sides: &mut [Side; 2], side: usize) -> (&mut Side, &mut Side) {
 }
 
 impl Joining {
+    fn due_side(&self) -> Option<usize> {
+        self.deferred.iter().position(|deferred| deferred.due_ms() <= self.ctx.task.now_ms())
+    }
+
     /// Removes the rows that a batch retracts, and puts them in the place of their retractions. Returns the additions
     /// that the batch does not retract itself.
     fn amend(
@@ -177,6 +199,41 @@ impl Joining {
         Ok((batch, live_own.into_iter().map(|new| Change { old: PADDING, new: new as u32 }).collect()))
     }
 
+    /// Takes out the changes that wait, with the slots that they would have probed.
+    fn defer(
+        &mut self,
+        (side, batch, slots): (usize, &ChangeBatch, &[u32]),
+        changes: &mut Vec<Change>,
+        probed: &mut Vec<(u32, Found)>,
+    ) {
+        let (deferred, keys, other) =
+            (&mut self.deferred[side], self.sides[side].keys(), &self.sides[1 - side]);
+        let mut retracts = vec![false; keys.slots().len()];
+        for change in changes.iter().filter(|change| change.old != PADDING) {
+            retracts[slots[change.row()] as usize] = true;
+        }
+        let new = probed.iter().filter(|(slot, _)| retracts[*slot as usize]).filter_map(|(slot, found)| {
+            let ((_, key, own), partners) = (keys.get(*slot), other.rows(found));
+            // The changes of many rows with one key seldom follow each other.
+            (partners >= PARTNERS_MIN && !is_long(own) && deferred.place(key).is_none())
+                .then_some((key, partners))
+        });
+        deferred.admit(&Vec::from_iter(new), self.ctx.task.now_ms());
+        if deferred.due_ms() == i64::MAX {
+            return;
+        }
+        let places = Vec::from_iter(keys.slots().map(|slot| deferred.place(keys.get(slot).1)));
+        probed.retain(|(slot, _)| places[*slot as usize].is_none());
+        changes.retain(|change| {
+            let Some(place) = places[slots[change.row()] as usize] else { return true };
+            for row in change.rows() {
+                let item = &self.items.get(row)[self.spec.count_bytes(side)..];
+                deferred.push(place, batch.kinds().get(row as usize), item);
+            }
+            false
+        });
+    }
+
     /// Decodes the other side's rows that are at hand, for each key in the batch.
     fn begin(&mut self, side: usize, mut batch: ChangeBatch) -> Result<Part> {
         let slots = self.sides[side].touch(&Keys::of(&batch, self.spec.shape.keys(), &self.ctx)?)?;
@@ -193,29 +250,37 @@ impl Joining {
             cancel(&mut changes, &slots, slot_count, &self.items);
         }
         let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
-        let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);
         let (nulls, mut is_probed) = (spec.shape.null_keys(batch.columns()), vec![false; slot_count]);
         for row in changes.iter().map(|change| change.row()) {
             is_probed[slots[row] as usize] = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
         }
-        let probed: Vec<u32> = keys.slots().filter(|slot| is_probed[*slot as usize]).collect();
+        let probed: Vec<u32> = own.keys().slots().filter(|slot| is_probed[*slot as usize]).collect();
+        let mut probed = Vec::from_iter(probed.iter().copied().zip(other.find(own.keys(), &probed)?));
+        // A search meets few of the partners.
+        let may_wait =
+            spec.defers && spec.cancels && spec.retracts[side] && self.searches[1 - side].is_none();
+        if may_wait && amended.is_none() && !self.has_waited {
+            self.defer((side, &batch, &slots), &mut changes, &mut probed);
+        }
+        let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
+        let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);
         // For each slot, its candidates, and its positions in `later` if it has more.
         let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
         let reach = if self.searches[1 - side].is_some() { Reach::Searched } else { Reach::All };
-        for (slot, Found { mut at_hand, pages }) in probed.iter().zip(other.find(keys, &probed)?) {
+        for (slot, Found { mut at_hand, pages }) in probed {
             let (start, first) = (partners.rows(), later.len() as u32);
             let log =
                 at_hand[0].take_if(|at| reach == Reach::Searched && other.is_large_log(*at, SMALL_LOG_BYTES));
             at_hand
                 .into_iter()
                 .flatten()
-                .try_for_each(|at| partners.add(other, keys.get(*slot).1, at).map(drop))?;
+                .try_for_each(|at| partners.add(other, keys.get(slot).1, at).map(drop))?;
             let more =
                 pages.or(at_hand[0].filter(|at| self.interval.is_some() && Interval::is_sliced(other, *at)));
             for place in log.into_iter().chain(more) {
-                later.push_back((*slot, place, reach.clone(), Vec::new()));
+                later.push_back((slot, place, reach.clone(), Vec::new()));
             }
-            candidates[*slot as usize] = (start..partners.rows(), first..later.len() as u32);
+            candidates[slot as usize] = (start..partners.rows(), first..later.len() as u32);
         }
         self.part_rows[side] = part_rows(batch.len(), slot_count, partners.bytes + 1);
         let mut unfinished = Vec::new();
@@ -345,7 +410,7 @@ impl Joining {
 
 impl Stateful for Joining {
     fn process(&mut self, input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        self.waiting = Some((input, batch));
+        (self.waiting, self.has_waited) = (Some((input, batch)), false);
         self.resume(out).map(drop)
     }
 
@@ -353,8 +418,12 @@ impl Stateful for Joining {
         let mut part = match self.current.take() {
             Some(part) => part,
             None => {
+                if let Some(side) = self.due_side().filter(|_| self.waiting.is_none()) {
+                    let batch = self.deferred[side].take(&self.spec.shape.types[side])?;
+                    (self.waiting, self.has_waited) = (Some((side, batch)), true);
+                }
                 let Some((side, batch)) = self.waiting.take().filter(|(_, batch)| !batch.is_empty()) else {
-                    return Ok(false);
+                    return Ok(self.due_side().is_some());
                 };
                 let rows = batch.len().min(self.part_rows[side]);
                 let rows = rows + usize::from(starts_update(&batch, rows - 1));
@@ -372,14 +441,26 @@ impl Stateful for Joining {
         for (search, side) in self.searches.iter_mut().zip(&mut self.sides) {
             search.iter_mut().for_each(|search| search.note_writes(side));
         }
-        Ok(self.waiting.is_some())
+        Ok(self.waiting.is_some() || self.due_side().is_some())
+    }
+
+    fn release(&mut self) -> Result<bool> {
+        let [left, right] = self.deferred.each_mut().map(Deferred::release);
+        Ok(left || right || self.current.is_some() || self.waiting.is_some())
     }
 
     fn next_deadline_ms(&self) -> i64 {
-        if self.current.is_some() || self.waiting.is_some() { i64::MIN } else { i64::MAX }
+        match self.current.is_some() || self.waiting.is_some() {
+            true => i64::MIN,
+            false => self.deferred[0].due_ms().min(self.deferred[1].due_ms()),
+        }
     }
 
+    /// No result of a regular join has an event time, so only the last watermark waits for deferred changes.
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        if watermark == MAX_WATERMARK {
+            self.release()?;
+        }
         if self.resume(out)? {
             return Ok(true);
         }
@@ -392,7 +473,7 @@ impl Stateful for Joining {
     }
 
     fn freeze(&mut self) -> Result<()> {
-        if self.next_deadline_ms() == i64::MIN {
+        if self.next_deadline_ms() < i64::MAX {
             return Err(Error::internal("a barrier overtook a batch that is being joined"));
         }
         self.sides.iter_mut().try_for_each(Side::freeze)?;

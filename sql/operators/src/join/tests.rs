@@ -7,7 +7,7 @@ use arrow_array::{ArrayRef, Int64Array};
 use arrow_buffer::BooleanBuffer;
 
 use flott_dataflow::columnar::ChangeBatch;
-use flott_dataflow::element::Signal;
+use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_schema::Result;
 use flott_types::Type;
 
@@ -99,7 +99,7 @@ fn skewed_key(random: &mut Random) -> i64 {
 
 #[test]
 fn any_changes_give_the_join_of_the_live_rows() {
-    for seed in 0..72 {
+    for seed in 0..144 {
         let random = &mut Random(seed as u64);
         let (outer, retracts) = (OUTERS[seed % 4], [0; 2].map(|_| random.below(4) > 0));
         let on =
@@ -108,6 +108,7 @@ fn any_changes_give_the_join_of_the_live_rows() {
         // Rows that differ only in a varying column can stand for each other, so their numbers are unique.
         let (varies, mut number) = (seed % 9 == 8 && on.is_none(), 0);
         spec.varying = retracts.map(|retracts| Vec::from_iter((varies && retracts).then_some(2)));
+        (spec.defers, spec.cancels) = (seed >= 72, seed >= 72);
         let mut driven = Driven::new(spec.clone(), BACKENDS[seed % 3], Ttl::default());
         let (mut live, mut table) = ([Vec::<Row>::new(), Vec::new()], Table::default());
         for round in 0..24 {
@@ -132,7 +133,9 @@ fn any_changes_give_the_join_of_the_live_rows() {
                 }
             }
             changes.chunks(1 + random.below(30)).for_each(|part| table.apply(&driven.push(side, part)));
+            driven.wait(round % 3);
             if round % 6 == 5 {
+                table.apply(&driven.signal(Signal::Watermark(MAX_WATERMARK)));
                 assert_eq!(table, expected(&live, outer, on), "seed {seed}, round {round}");
                 // None of these may change a result. The key need not even be unique.
                 spec.unique = [0; 2].map(|_| Vec::from_iter((random.below(2) == 0).then_some(1)));
@@ -212,6 +215,33 @@ fn an_update_stays_one_update() {
         ["-U 2 2 20 null null null", "+U 2 2 21 null null null", "-U 1 1 10 1 7 71", "+U 1 1 12 1 7 71"]
     );
     assert_eq!(driven.push(1, &["-U 1 7 71", "+U 1 7 71", "+I 2 8 80", "-D 2 8 80"]), [""; 0]);
+}
+
+#[test]
+fn updates_with_many_partners_wait_and_become_one() {
+    let spec = StreamingJoin { cancels: true, defers: true, ..join([true, false], [false, true], None) };
+    let mut driven = Driven::new(spec, BACKENDS[0], Ttl::default());
+    driven.push(0, &Vec::from_iter((0..51).map(|at| format!("+I {} {at} 0", at / 50))));
+    assert_eq!(driven.push(1, &["+I 0 7 0", "+I 1 7 0"]).len(), 102);
+    let update = |driven: &mut Driven, key: i64, old: i64| {
+        driven.push(1, &[format!("-U {key} 7 {old}"), format!("+U {key} 7 {}", old + 1)])
+    };
+    for old in 0..30 {
+        assert_eq!(update(&mut driven, 0, old), [""; 0]);
+        assert_eq!(update(&mut driven, 1, old).len(), 2);
+        assert_eq!(driven.signal(Signal::Watermark(old)), [""; 0]);
+        driven.wait(1);
+    }
+    assert_eq!(driven.rig.task.next_deadline_ms(), 1050);
+    driven.rig.set_time(1050);
+    let changes = driven.rig.take();
+    assert_eq!(
+        (changes.len(), &changes[..2]),
+        (100, &["-U 0 0 0 0 7 0".into(), "+U 0 0 0 0 7 30".into()][..])
+    );
+    update(&mut driven, 0, 30);
+    driven.rig.state.begin(1);
+    assert_eq!(driven.signal(Signal::Barrier(Barrier::of_checkpoint(1))).len(), 100);
 }
 
 #[test]

@@ -75,6 +75,10 @@ impl Stateful for Switch<Box<dyn Stateful>> {
         self.0.release()
     }
 
+    fn next_deadline_ms(&self) -> i64 {
+        self.0.next_deadline_ms()
+    }
+
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         self.0.fire(watermark, out)
     }

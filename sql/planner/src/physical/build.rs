@@ -138,7 +138,8 @@ impl Plan {
                     let keyed = Vec::from_iter(keyed);
                     let signature =
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
-                    let (make, has) = self.spec_of(at, spec, &name)?;
+                    let (make, has) =
+                        self.spec_of(at, self.deferring(spec).as_ref().unwrap_or(spec), &name)?;
                     let ttl = node.ttl(&self.settings);
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";

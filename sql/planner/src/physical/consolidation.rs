@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use flott_dataflow::api::ChangeStream;
 use flott_table::consolidate::Consolidating;
+use flott_table::join::StreamingJoin;
 use flott_table::over::Pace;
 use flott_table::state::{Emit, Ttl};
 use flott_types::connector::Changelog;
@@ -48,19 +49,31 @@ fn is_exact(node: &Node) -> bool {
 }
 
 impl Plan {
-    /// For each node, whether its changes are consolidated.
-    pub(super) fn consolidations(&self) -> Vec<bool> {
-        let (settings, mut chosen) = (&self.settings, vec![false; self.nodes.len()]);
+    /// Whether changes may wait for those that cancel them.
+    fn may_skip_states(&self) -> bool {
+        let settings = &self.settings;
         // A program may write the rows of a query at once.
         let is_written_at_once =
             self.overwrites_at_once() || self.is_in_program && !self.columns().is_empty();
-        if settings.is_batch
+        !(settings.is_batch
             || settings.without_chaining
             || !settings.has(Feature::Optimizer)
             || self.is_of_streams()
             || is_written_at_once
-            || self.nodes.iter().any(|(node, _)| node.ttl(settings) != Ttl::default())
-        {
+            || self.nodes.iter().any(|(node, _)| node.ttl(settings) != Ttl::default()))
+    }
+
+    /// A join as it runs, if its changes with many partners may wait.
+    pub(super) fn deferring(&self, operator: &Operator) -> Option<Operator> {
+        let Operator::Join { spec, condition } = operator else { return None };
+        let deferring = || StreamingJoin { defers: true, ..spec.clone() };
+        self.may_skip_states().then(|| Operator::Join { spec: deferring(), condition: condition.clone() })
+    }
+
+    /// For each node, whether its changes are consolidated.
+    pub(super) fn consolidations(&self) -> Vec<bool> {
+        let mut chosen = vec![false; self.nodes.len()];
+        if !self.may_skip_states() {
             return chosen;
         }
         let mut readers = vec![Reader::GainsLittle; self.nodes.len()];
