@@ -126,6 +126,29 @@ pub struct PlannerSettings {
     /// Joins all rows of two streams, even below aggregates or a rank that need only a few of each key.
     #[serde(default = "in_older_plans")]
     pub has_former_partners: bool,
+    /// A later change of the rules needs no flag of its own.
+    #[serde(default = "Revision::unnumbered")]
+    pub revision: Revision,
+}
+
+/// The rules that made a plan. An edited statement keeps them, so that it finds its state.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd, Serialize, Deserialize)]
+pub struct Revision(u32);
+
+impl Revision {
+    /// A dynamic filter also compares with the first row of a key, and gives that row's keys.
+    pub(crate) const FILTERS_BY_FIRST_ROWS: Revision = Revision(1);
+
+    fn unnumbered() -> Self {
+        Revision(0)
+    }
+}
+
+impl Default for Revision {
+    /// The latest.
+    fn default() -> Self {
+        Revision::FILTERS_BY_FIRST_ROWS
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -232,6 +255,7 @@ impl PlannerSettings {
             has_former_conditions,
             has_former_outer_rows,
             has_former_partners,
+            revision,
             ..
         } = other;
         PlannerSettings {
@@ -246,6 +270,7 @@ impl PlannerSettings {
             has_former_conditions,
             has_former_outer_rows,
             has_former_partners,
+            revision,
             has_former_disjunctions: !other.expands_disjunctions(),
             has_former_prefixes: !other.accumulates_subqueries(),
             has_former_pairs: !other.avoids_pairs(),

@@ -255,6 +255,25 @@ fn a_rank_or_a_funnel_joins_only_the_first_partners() {
 }
 
 #[test]
+fn a_comparison_with_the_first_row_of_a_key_is_a_dynamic_filter() {
+    let mut queries = Vec::new();
+    for (join, equal) in
+        JOINS[..2].iter().flat_map(|join| ["=", "IS NOT DISTINCT FROM"].map(|equal| (join, equal)))
+    {
+        let on = format!("ON a.k {equal} b.k AND");
+        queries.push(format!("SELECT a.s, COUNT(DISTINCT a.id), COUNT(DISTINCT b.k) FROM t a {join} u b {on} b.ts > a.ts GROUP BY a.s"));
+        // The second table retracts, and has keys that lose their last row.
+        for rows in ["u", "(SELECT MAX(id) AS id, MAX(k) AS k, SUM(x) AS x FROM u GROUP BY MOD(id, 20))"] {
+            queries.push(format!(
+                "SELECT a.id, b.k FROM t a {join} (SELECT * FROM (
+                   SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY id DESC) AS n FROM {rows}) WHERE n = 1 AND x <> 3) b {on} a.x <= b.x"
+            ));
+        }
+    }
+    check(&queries, "DynamicFilter(", &[&STREAMING, &FOUR_TASKS]);
+}
+
+#[test]
 fn the_first_pair_of_a_row_is_its_nearest_partner() {
     let forms = [
         ("t a JOIN u b ON a.k = b.k AND b.ts <= a.ts", "a.id ORDER BY b.ts DESC, b.id"),

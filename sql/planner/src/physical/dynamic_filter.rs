@@ -13,17 +13,23 @@ use super::lower::Lowering;
 use super::node::{Node, State, Step, joined_names};
 use super::operator::Operator;
 use super::prefilter::Candidate;
-use crate::exprs::{ExprExt, columns, intern, only_overflows};
-use crate::logical::{Joining, Method, Op, Rel};
+use crate::exprs::{ExprExt, columns, intern, is_exact, is_plain_key, only_overflows};
+use crate::logical::{JoinKey, Joining, Method, Op, Rel};
+use crate::settings::Revision;
 
 /// Whether it has one row at most for each value of these expressions, and one task updates that row.
-fn is_scalar(rel: &Rel, by: &[Expr]) -> bool {
+fn is_scalar(rel: &Rel, by: &[Expr], with_ranks: bool) -> bool {
+    let has_column = |at: usize| by.iter().any(|key| injected_column(key) == Some(at));
     match &rel.op {
         Op::Calc { project, .. } => {
-            is_scalar(&rel.inputs[0], &Vec::from_iter(by.iter().map(|key| key.inline(project))))
+            is_scalar(&rel.inputs[0], &Vec::from_iter(by.iter().map(|key| key.inline(project))), with_ranks)
         }
-        Op::Group { keys, .. } => {
-            rel.updates && (0..keys.len()).all(|at| by.iter().any(|key| injected_column(key) == Some(at)))
+        Op::Group { keys, .. } => rel.updates && (0..keys.len()).all(has_column),
+        Op::Rank { partition, limit: Some(1), .. } => {
+            let is_fixed = |key: &Expr| {
+                is_plain_key(key) && (by.contains(key) || key.as_column().is_some_and(has_column))
+            };
+            with_ranks && rel.updates && partition.iter().all(is_fixed)
         }
         _ => false,
     }
@@ -61,13 +67,22 @@ impl Lowering<'_> {
         };
         let keys_of = |side: usize| Vec::from_iter(keys.iter().map(|key| key.sides[side].clone()));
         let place = |at: usize| if at < width { (0, at) } else { (1, at - width) };
+        let by_first_rows = self.settings.revision >= Revision::FILTERS_BY_FIRST_ROWS;
+        // The join key that is a column of the scalar. A row that passes has the same value.
+        let key_at = |of: usize, at: usize| {
+            let column = rel.inputs[of].column(at);
+            let is_same = |key: &JoinKey| key.sides[of] == column && key.sides[1 - of].ty == column.ty;
+            keys.iter().position(is_same).filter(|_| by_first_rows && is_exact(&column.ty))
+        };
         let is_filtered = |&side: &usize| {
-            let is_known = |(of, at): (usize, usize)| of == side || is_marker(&rel.inputs[of], at);
+            let is_known = |(of, at): (usize, usize)| {
+                of == side || is_marker(&rel.inputs[of], at) || key_at(of, at).is_some()
+            };
             // Operands are computed without a partner too. An aggregate that overflows then is rare enough.
             let has_partner = keys.is_empty() && !outer[side];
             !outer[1 - side]
                 && (has_partner || !comparison.operands[side].can_fail())
-                && is_scalar(&rel.inputs[1 - side], &keys_of(1 - side))
+                && is_scalar(&rel.inputs[1 - side], &keys_of(1 - side), by_first_rows)
                 && needed.iter().all(|at| is_known(place(*at)))
         };
         let expires =
@@ -114,9 +129,19 @@ impl Lowering<'_> {
             names.push("$passes".into());
             types.push(Type::Boolean);
         }
-        let column =
-            |at: &Option<usize>| at.map_or_else(|| mark.clone(), |at| Expr::column(at, types[at].clone()));
-        let project = positions.iter().map(column).collect();
+        let column = |(position, at): (&Option<usize>, &usize)| {
+            let own = |at: usize| Expr::column(at, types[at].clone());
+            let (of, at) = place(*at);
+            match (position, key_at(of, at).filter(|_| !is_marker(&rel.inputs[of], at)).map(own)) {
+                (Some(position), _) => Ok(own(*position)),
+                (None, Some(key)) if spec.marks => {
+                    let padding = Expr::null(key.ty.clone());
+                    Expr::call("CASE", vec![mark.clone(), key, padding])
+                }
+                (None, key) => Ok(key.unwrap_or_else(|| mark.clone())),
+            }
+        };
+        let project = positions.iter().zip(needed).map(column).collect::<Result<_>>()?;
         let (unique, state) = (
             rows.keys.iter().cloned().map(Key::unordered).collect(),
             State::new("all rows of the first input", false),
