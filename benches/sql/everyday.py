@@ -16,6 +16,7 @@ RECENT = "b.ts >= a.ts - INTERVAL '5' SECOND"
 DAY_JOIN = f"""SELECT a.k, b.n FROM {windows("TUMBLE", "'1' DAY")} a JOIN {windows("TUMBLE", "'1' DAY", table="t1")} b
     ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end AND b.ts <= a.ts AND {RECENT}"""
 PAIRS = "t0 a JOIN t1 b ON a.k = b.k"
+TOTALS = "(SELECT MOD(k, 100) AS k, SUM(n) AS total FROM t0 GROUP BY MOD(k, 100))"
 LATEST = "ROW_NUMBER() OVER (PARTITION BY a.ts ORDER BY b.ts DESC)"
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
@@ -70,6 +71,7 @@ QUERIES = [
     ("`DISTINCT` over a join, with a hot key", "hot", f"SELECT DISTINCT a.k, a.s FROM {PAIRS}"),
     ("counts and maxima over that join", "hot", f"SELECT a.k, COUNT(*) AS pairs, MAX(b.ts) AS last FROM {PAIRS} GROUP BY a.k"),
     ("the latest partner in that join", "hot", f"SELECT k, n FROM (SELECT a.k, b.n, {LATEST} AS r FROM {PAIRS}) WHERE r = 1"),
+    ("each row with the total of its key, 100 keys", "even", f"SELECT a.s, total FROM t0 a JOIN {TOTALS} b ON MOD(a.k, 100) = b.k"),
     (
         "a funnel of two steps, with a hot key",
         "hot",

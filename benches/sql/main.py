@@ -11,6 +11,7 @@
   tasks     the wall time of those jobs with one task and with two
   skew      the wall time of aggregates with two tasks, if one key has half of the rows
   expiry    the size of checkpoints over time, with a time to live and without
+  groups    aggregates of one group with 10 million values: cost, memory under a small budget, and the size of a checkpoint
   timed     OVER, distinct counts in windows and a temporal join: their cost, and their growth with even keys and with a hot one
   patterns  the same for Nexmark's four pattern queries
   functions the rate of functions in Python over 100 million rows, with their child processes
@@ -46,6 +47,7 @@ import cliffs
 import everyday
 import expiry
 import functions
+import groups
 import network
 import nexmark
 import shop
@@ -291,6 +293,18 @@ class Bench:
         with ThreadPoolExecutor(2 * len(expiry.QUERIES)) as pool:
             for run in [pool.submit(measure, name, ttl) for name in expiry.QUERIES for ttl in ("5 s", "0 s")]:
                 row(*run.result())
+
+    def groups(self) -> None:
+        rows = int(self.args.scale * 10_000_000)
+        heading("work", "Flott", "growth", "peak MiB", "with 32 mb", "peak MiB", "KiB per checkpoint")
+        for title, settings, call, table in groups.QUERIES:
+            try:
+                small, large = (self.ours(groups.script(call, table, count), settings) for count in (rows // 10, rows))
+                spilled = self.ours(groups.script(call, table, rows), settings | {BUDGET: "32 mb"})
+                written = "" if settings == BATCH else groups.checkpoint_kib(self.args.flott, call, table, rows)
+                row(title, large.cpu, large.cpu / small.cpu, round(large.peak_mib), spilled.cpu, round(spilled.peak_mib), written)
+            except Failure as failure:
+                self.fail(title, failure)
 
     def with_growth(self, name: str, title: str, script: Callable[[int, bool], str]) -> None:
         """`script` takes the number of rows, and whether a key is hot."""
