@@ -199,6 +199,19 @@ pub fn predicate(name: &'static str, operands: Vec<Expr>) -> Expr {
     Expr { kind: ExprKind::Call(name, operands), ty: Type::Boolean }
 }
 
+/// The length of a unit of `TIMESTAMPDIFF`, unless it varies as that of a month does.
+pub fn fixed_unit_ms(unit: &Expr) -> Option<f64> {
+    Some(match unit.as_str()? {
+        "MILLISECOND" => 1.0,
+        "SECOND" => 1e3,
+        "MINUTE" => 6e4,
+        "HOUR" => 36e5,
+        "DAY" => 864e5,
+        "WEEK" => 6048e5,
+        _ => return None,
+    })
+}
+
 /// Whether nothing tells equal values apart, unlike the two zeros of a float.
 pub fn is_exact(ty: &Type) -> bool {
     !matches!(ty, Type::Float | Type::Double) && !ty.is_nested()

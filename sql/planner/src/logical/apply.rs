@@ -3,7 +3,7 @@
 use flott_expr::{Expr, ExprKind};
 use flott_types::Type;
 
-use super::op::{Apply, Dependent, Op, Window, Windowing};
+use super::op::{Aggregate, Apply, Dependent, Op, Window, Windowing};
 use super::rel::{Field, Rel, Role};
 use crate::exprs::ExprExt;
 
@@ -80,10 +80,7 @@ impl Rel {
                 partition.iter().chain([time]).any(test)
             }
             Op::Window(window) => test(&window.time),
-            Op::Group { keys, calls } => keys
-                .iter()
-                .chain(calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter)))
-                .any(test),
+            Op::Group { keys, calls } => keys.iter().chain(calls.iter().flat_map(Aggregate::exprs)).any(test),
             Op::Join { on, .. } | Op::SemiJoin { on, .. } => on.iter().any(test),
             Op::Temporal(join) => join.on.iter().any(test),
             Op::Unnest(unnest) => unnest.on.iter().chain([&unnest.value]).any(test),

@@ -17,6 +17,11 @@ impl Aggregate {
         !self.is_distinct && !matches!(self.function, Function::User(_))
     }
 
+    /// Its argument and its filter.
+    pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.argument.iter().chain(&self.filter)
+    }
+
     pub fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
         self.argument.iter_mut().chain(&mut self.filter)
     }
@@ -91,7 +96,7 @@ impl Rel {
         let Op::Window(window) = &self.op else { return None };
         let width = self.width() - 3;
         let own: Vec<&Expr> = keys.iter().filter(|key| key.as_column().is_none_or(|at| at < width)).collect();
-        let arguments = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
+        let arguments = calls.iter().flat_map(Aggregate::exprs);
         let fits = match &window.windowing {
             Windowing::Aligned(grid) => grid.size % grid.step == 0,
             Windowing::Session { partition, .. } => {

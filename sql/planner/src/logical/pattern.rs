@@ -33,7 +33,7 @@ impl Match {
     pub fn exprs(&self) -> Vec<&Expr> {
         let read = self.reads.iter().flat_map(|read| match read {
             Read::Value(_, expr) => vec![expr],
-            Read::Aggregate(_, call) => call.argument.iter().chain(&call.filter).collect(),
+            Read::Aggregate(_, call) => call.exprs().collect(),
             Read::Classifier | Read::Time => Vec::new(),
         });
         let keys = self.partition.iter().chain(&self.time).chain(self.order.iter().map(|key| &key.expr));

@@ -15,19 +15,13 @@ use flott_schema::Result;
 use flott_types::{Type, ZoneId};
 
 use super::inequality::Inequality;
-use crate::exprs::{ExprExt, columns, conjuncts, inequalities, is_constant, scale_of, widens, without_casts};
+use crate::exprs::{
+    ExprExt, columns, conjuncts, fixed_unit_ms, inequalities, is_constant, scale_of, widens, without_casts,
+};
 use crate::logical::of_one_side;
 
 /// Of the inequalities in one direction, so many are looked at.
 const CHOICES_MAX: usize = 16;
-const UNITS_MS: [(&str, f64); 6] = [
-    ("MILLISECOND", 1.0),
-    ("SECOND", 1e3),
-    ("MINUTE", 6e4),
-    ("HOUR", 36e5),
-    ("DAY", 864e5),
-    ("WEEK", 6048e5),
-];
 
 /// What is done to the operands before they are compared.
 #[derive(Clone, Copy)]
@@ -176,7 +170,7 @@ fn difference(value: &Expr, most: f64) -> Option<([Expr; 2], f64)> {
             (!is_rounded).then(|| ([one.clone(), other.clone()], most))
         }
         ("TIMESTAMPDIFF", [unit, from, to]) => {
-            let (_, unit_ms) = UNITS_MS.iter().find(|(name, _)| unit.as_str() == Some(name))?;
+            let unit_ms = fixed_unit_ms(unit)?;
             let times = [to, from].map(|time| match time.ty {
                 Type::Date => time.clone().cast(&Type::Timestamp(3)).ok(),
                 _ => Some(time.clone()),

@@ -10,7 +10,7 @@ use flott_types::Type;
 
 use super::node::{Node, Step};
 use crate::exprs::{ExprExt, inequalities};
-use crate::logical::{JoinKey, Op, Rel, Window, Windowing, of_one_side, shifted_column};
+use crate::logical::{Aggregate, JoinKey, Op, Rel, Window, Windowing, of_one_side, shifted_column};
 
 /// A relation as filters and projections over one that is neither.
 struct Derivation<'a> {
@@ -55,7 +55,7 @@ fn is_same(one: &Rel, other: &Rel) -> bool {
         }
         (Op::Window(one), Op::Window(other)) => one == other && is_aligned(one),
         (Op::Group { keys, calls }, Op::Group { keys: other_keys, calls: other }) => {
-            let read = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
+            let read = calls.iter().flat_map(Aggregate::exprs);
             (keys, calls) == (other_keys, other) && read.chain(keys).all(Expr::is_deterministic)
         }
         _ => false,

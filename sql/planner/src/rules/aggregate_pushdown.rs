@@ -73,7 +73,7 @@ impl Grouping<'_> {
     /// The part over one input alone, if it can be computed there.
     fn own(&self, part: &Aggregate, side: usize) -> Option<Aggregate> {
         let is_own = |at: usize| usize::from(at >= self.width()) == side;
-        let exprs = || part.argument.iter().chain(&part.filter);
+        let exprs = || part.exprs();
         let read = columns(exprs());
         let known = part.argument.iter().map(|value| predicate("IS NOT NULL", vec![value.clone()]));
         let skips_padding = known.chain(part.filter.clone()).any(|test| rejects_nulls(&test, &is_own));
@@ -125,7 +125,7 @@ impl Grouping<'_> {
         for part in &self.parts {
             match self.own(part, side).or_else(|| Some(self.factors(part, side)?.1)) {
                 Some(own) => _ = intern(&mut calls, own),
-                None => self.add_keys(part.argument.iter().chain(&part.filter), side, true, &mut keys),
+                None => self.add_keys(part.exprs(), side, true, &mut keys),
             }
         }
         (calls, keys)

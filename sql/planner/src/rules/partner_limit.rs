@@ -38,7 +38,7 @@ impl Reader {
             }),
             Op::Group { keys, calls } => {
                 let is_fit = |call: &Aggregate| call.ignores_copies() && call.function.is_basic();
-                let read = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
+                let read = calls.iter().flat_map(Aggregate::exprs);
                 let distinct = read.chain(keys).cloned().collect();
                 calls.iter().all(is_fit).then_some(Reader {
                     distinct,

@@ -3,7 +3,7 @@
 use flott_expr::Expr;
 
 use crate::exprs::columns;
-use crate::logical::{Op, Rel};
+use crate::logical::{Aggregate, Op, Rel};
 
 /// For each input and column, whether it is needed for those columns of the node that are `read`.
 pub fn of_inputs(rel: &Rel, read: &[bool]) -> Vec<Vec<bool>> {
@@ -21,9 +21,7 @@ pub fn of_inputs(rel: &Rel, read: &[bool]) -> Vec<Vec<bool>> {
                 .chain(filter)
                 .collect(),
         ),
-        Op::Group { keys, calls } => {
-            (0, calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter)).chain(keys).collect())
-        }
+        Op::Group { keys, calls } => (0, calls.iter().flat_map(Aggregate::exprs).chain(keys).collect()),
         Op::Join { on, .. } | Op::SemiJoin { on, .. } => (rel.width(), on.iter().collect()),
         Op::Rank { partition, order, .. } => {
             (width, order.iter().map(|key| &key.expr).chain(partition).collect())

@@ -236,8 +236,8 @@ impl<'a, 'b> Navigation<'a, 'b> {
                 format!("{} cannot contain FIRST, LAST or PREV; aggregate a column", call.name),
             ));
         }
-        let variables = self.variables_of(call, aggregate.argument.iter().chain(&aggregate.filter))?;
-        for value in aggregate.argument.iter_mut().chain(&mut aggregate.filter) {
+        let variables = self.variables_of(call, aggregate.exprs())?;
+        for value in aggregate.exprs_mut() {
             *value = value.replace(&mut |part| match &self.reads[part.as_column()?] {
                 Read::Value(_, value) => Some(value.clone()),
                 _ => None,

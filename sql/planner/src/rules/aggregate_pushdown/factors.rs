@@ -4,7 +4,9 @@ use flott_expr::Expr;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use crate::exprs::{ExprExt, is_exact, only_overflows, predicate, scale_of, widens, without_casts};
+use crate::exprs::{
+    ExprExt, fixed_unit_ms, is_exact, only_overflows, predicate, scale_of, widens, without_casts,
+};
 use crate::logical::{Aggregate, as_parameter, of_one_side, parameter};
 
 pub struct Factors {
@@ -69,6 +71,6 @@ impl Factors {
 /// A count of months, or of days in a time zone, can fall as a time rises.
 fn counts_fixed_units(arguments: &[Expr]) -> bool {
     let [unit, times @ ..] = arguments else { return false };
-    matches!(unit.as_str(), Some("MILLISECOND" | "SECOND" | "MINUTE" | "HOUR" | "DAY" | "WEEK"))
+    fixed_unit_ms(unit).is_some()
         && times.iter().all(|time| matches!(time.ty, Type::Date | Type::Timestamp(_)))
 }

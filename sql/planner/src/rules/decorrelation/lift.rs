@@ -187,7 +187,7 @@ impl Outer<'_> {
         {
             return Ok(running);
         }
-        let arguments = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
+        let arguments = calls.iter().flat_map(Aggregate::exprs);
         let wanted = self.needs(&part, own.iter().chain(arguments));
         let (part, keys, mut conditions) = self.keyed(part, wanted)?;
         let mut all = self.partition(&part, own, &keys);
@@ -195,7 +195,7 @@ impl Outer<'_> {
         let mut columns: Vec<Expr> = own.iter().map(|key| column(self.local(&part, key))).collect();
         conditions.extend(keys.into_iter().map(|key| equal(key.name, column(key.inner), key.outer)));
         let mut calls = calls.to_vec();
-        for expr in calls.iter_mut().flat_map(|call| call.argument.iter_mut().chain(&mut call.filter)) {
+        for expr in calls.iter_mut().flat_map(Aggregate::exprs_mut) {
             *expr = self.local(&part, expr);
         }
         let (width, rel) = (all.len(), like(rel, part.rel.group(all, calls)));

@@ -17,7 +17,7 @@ impl Outer<'_> {
         else {
             return None;
         };
-        let read = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
+        let read = calls.iter().flat_map(Aggregate::exprs);
         let read = Vec::from_iter(read.map(|expr| expr.inline(&part.columns)));
         let is_allowed = self.settings.uses_batch_operators()
             && self.settings.avoids_pairs()
