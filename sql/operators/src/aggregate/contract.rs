@@ -27,6 +27,22 @@ pub struct Rows<'a> {
     pub kinds: &'a Kinds,
 }
 
+impl Rows<'_> {
+    /// Visits the rows that count: the position of the state, whether the row is added, and its value.
+    #[inline(always)]
+    pub fn each(&self, mut visit: impl FnMut(usize, bool, &[u8]) -> Result<()>) -> Result<()> {
+        let (values, mut value) = (self.values.map(|column| Values::of(column, false)), Vec::new());
+        for row in self.mask.set_indices() {
+            if let Some(values) = &values {
+                value.clear();
+                values.put(row, &mut value);
+            }
+            visit(self.slots[row] as usize, is_added(self.kinds.get(row)), &value)?;
+        }
+        Ok(())
+    }
+}
+
 /// A state is bytes, which are stored as they are, and is empty for no rows. A row changes it in place, at an amortized
 /// cost that does not grow with it. Values and results are encoded as in [`crate::row`], and no value is NULL.
 ///
@@ -45,9 +61,9 @@ pub trait Aggregate {
     /// Appends one value, which may be NULL.
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()>;
 
-    /// Whether a result needs little of its state, so that a large state can be in pages.
-    fn is_pageable(&self) -> bool {
-        false
+    /// If a result needs little of its state, a large state can be in pages of this size.
+    fn page_bytes(&self) -> Option<usize> {
+        None
     }
 
     /// If so, the same code for states that may be there.
@@ -70,20 +86,11 @@ pub trait Aggregate {
 
     /// Adds or retracts each row, in order.
     fn update(&self, states: &mut [Vec<u8>], rows: &Rows) -> Result<()> {
-        let (values, mut value) = (rows.values.map(|column| Values::of(column, false)), Vec::new());
-        for row in rows.mask.set_indices() {
-            if let Some(values) = &values {
-                value.clear();
-                values.put(row, &mut value);
-            }
-            let state = &mut states[rows.slots[row] as usize];
-            match is_added(rows.kinds.get(row)) {
-                true => self.add(state, &value)?,
-                false => self.retract(state, &value)?,
-            }
-            check_size(state)?;
-        }
-        Ok(())
+        rows.each(|slot, is_added, value| {
+            let state = &mut states[slot];
+            if is_added { self.add(state, value) } else { self.retract(state, value) }?;
+            check_size(state)
+        })
     }
 
     /// Appends the result of each state as a byte string.

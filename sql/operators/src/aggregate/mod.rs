@@ -27,5 +27,4 @@ pub use functions::open;
 pub use group::Group;
 pub use local::{Combining, Local};
 pub use paged::Pages;
-pub(crate) use paged::UNPAGED_BYTES_MAX;
 pub(crate) use stored::{OpenCalls, Stored};

@@ -14,7 +14,7 @@ use super::accumulators::Accumulators;
 use super::contract::{Aggregate, Rows};
 use super::function::Call;
 use super::functions::{open, open_merging};
-use super::paged::{Pages, UNPAGED_BYTES_MAX, is_handle, stored_state};
+use super::paged::{Pages, is_handle, stored_state};
 use crate::row::token::{NULL, put_bytes, put_int, take_bytes, take_null};
 use crate::state::{Budget, RecordTable};
 use crate::view::KeyGroup;
@@ -105,8 +105,11 @@ impl OpenCalls {
                 [] => {
                     let state =
                         state.map_or_else(|| group.record(LARGE, &apart), |state| Ok(state.into()))?;
-                    let state =
-                        if call.aggregate.is_pageable() { stored_state(group, state)? } else { state };
+                    let state = if call.aggregate.page_bytes().is_some() {
+                        stored_state(group, state)?
+                    } else {
+                        state
+                    };
                     call.aggregate.results(&[&state], &mut part)?;
                 }
                 _ => put_bytes(result, &mut part),
@@ -305,9 +308,7 @@ impl Stored {
                 }
                 let (state, apart) =
                     (&mut call.states[slot as usize], &mut self.apart[slot as usize * width + number]);
-                if let Some(pages) = call.pages.as_ref().filter(|_| state.len() > UNPAGED_BYTES_MAX) {
-                    pages.adopt(state, group, own)?;
-                }
+                call.pages.iter().try_for_each(|pages| pages.fit(state, &*call.aggregate, (group, own)))?;
                 if state.len() <= INLINE_BYTES_MAX {
                     *apart = None;
                 } else if apart.is_none() {

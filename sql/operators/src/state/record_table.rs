@@ -454,6 +454,18 @@ impl RecordTable {
         &mut self.values[self.slots[slot as usize].open as usize]
     }
 
+    /// Empties a value without fetching it, for a caller that replaces all of it.
+    pub fn cleared(&mut self, slot: u32) -> &mut Vec<u8> {
+        let entry = &mut self.entries[self.slots[slot as usize].entry as usize];
+        if !std::mem::replace(&mut entry.is_complete, true) {
+            // The backend may have a row, which an empty value must delete.
+            entry.stored = 1;
+        }
+        let value = self.value_mut(slot);
+        value.clear();
+        value
+    }
+
     fn open_value(&mut self, slot: u32) {
         let (at, listed_max) = (self.slots[slot as usize].entry, self.entries.len() / LISTED_PART);
         if let Some(stamps) = &mut self.stamps {

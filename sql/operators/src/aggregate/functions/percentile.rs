@@ -143,22 +143,27 @@ fn merge(state: &mut impl BytesMut, both: [Run; 2]) -> Result<()> {
         earlier.put(<[[u8; ENTRY]]>::as_flattened(&merged))?;
         merged.clear();
         let blocks = [both[0].block(state, done[0])?, both[1].block(state, done[1])?];
-        let (entries, mut at) = (blocks.each_ref().map(|block| block.as_chunks::<ENTRY>().0), [0, 0]);
-        // The end of a block stops the merge, unless its run ends there too.
-        let stops =
-            [0, 1].map(|side| entries[side].len() + usize::from(done[side] + BLOCK >= both[side].len));
-        while at[0] < stops[0] && at[1] < stops[1] && at != entries.map(<[_]>::len) {
-            let next = [0, 1].map(|side| entries[side].get(at[side]));
-            let values = next.map(|entry| entry.map_or(i64::MAX, |entry| i64_at(entry, 0)));
-            let value = values[0].min(values[1]);
-            for side in 0..2 {
-                let is_taken = next[side].is_some() && values[side] == value;
-                let after = next[side].map_or(0, |entry| i64_at(entry, 8));
-                rows[side] = select_unpredictable(is_taken, after, rows[side]);
-                at[side] += usize::from(is_taken);
-            }
+        let ([old, new], mut at) = (blocks.each_ref().map(|block| block.as_chunks::<ENTRY>().0), [0, 0]);
+        let mut add = |value: i64, rows: [i64; 2]| {
             if std::mem::replace(&mut total, rows[0] + rows[1]) != total {
                 merged.push(entry(value, total));
+            }
+        };
+        while let (Some(one), Some(other)) = (old.get(at[0]), new.get(at[1])) {
+            let values = [i64_at(one, 0), i64_at(other, 0)];
+            let are_taken = [values[0] <= values[1], values[1] <= values[0]];
+            rows[0] = select_unpredictable(are_taken[0], i64_at(one, 8), rows[0]);
+            rows[1] = select_unpredictable(are_taken[1], i64_at(other, 8), rows[1]);
+            at = [at[0] + usize::from(are_taken[0]), at[1] + usize::from(are_taken[1])];
+            add(values[0].min(values[1]), rows);
+        }
+        // The rest of a block may follow only once the other run has ended.
+        for (side, block) in [old, new].into_iter().enumerate() {
+            if done[1 - side] + at[1 - side] == both[1 - side].len {
+                for entry in &block[std::mem::replace(&mut at[side], block.len())..] {
+                    rows[side] = i64_at(entry, 8);
+                    add(i64_at(entry, 0), rows);
+                }
             }
         }
         done = [done[0] + at[0], done[1] + at[1]];
@@ -257,6 +262,9 @@ impl Percentile {
 }
 
 impl Pageable for Percentile {
+    const PAGE_BYTES: usize = 8 << 10;
+    const COMBINES_FASTER: bool = true;
+
     #[inline]
     fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
         let Some((value, frequency, percentages)) = Self::read(value) else { return Ok(()) };

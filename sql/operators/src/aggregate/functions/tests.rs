@@ -86,7 +86,7 @@ fn random_additions_retractions_and_merges_give_the_naive_results() {
                 let mut later = Vec::new();
                 aggregate.add_all(&mut later, &[&encode(value), &encode(1)]).unwrap();
                 if is_paged && step % 2 == 1 {
-                    pages.adopt(&mut later, 0, &[]).unwrap();
+                    pages.adopt(&mut later, 64, (0, &[])).unwrap();
                 }
                 aggregate.merge(&mut state, &later).unwrap();
                 live.extend([value, 1]);

@@ -1,6 +1,7 @@
 //! The bytes of one state across its pages.
 //!
-//! The format is frozen. A handle is eight bytes `0xff`, the id and the size, little-endian. All pages but the last are full.
+//! The format is frozen. A handle is eight bytes `0xff`, the id in 64 bits, then the size and that of a page in 32 bits each, all
+//! little-endian. All pages but the last are full.
 
 use std::ops::Range;
 
@@ -12,7 +13,6 @@ use super::table::Pages;
 use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::contract::{STATE_BYTES_MAX, too_large};
 
-pub const PAGE_BYTES: usize = 2048;
 const MARK: [u8; 8] = [0xff; 8];
 /// This bit of an id tells a state from its spare. The key group is below it, and a sequence number above.
 pub const SPARE: i64 = 1 << 16;
@@ -21,21 +21,46 @@ pub const SPARE: i64 = 1 << 16;
 pub struct Handle {
     pub id: i64,
     pub size: usize,
+    /// A page has two to this power of bytes.
+    pub page_bits: u32,
 }
 
 impl Handle {
     #[inline]
     pub fn of(state: &[u8]) -> Option<Self> {
-        let ([MARK, id, size], []) = state.as_chunks() else { return None };
-        Some(Handle { id: i64::from_le_bytes(*id), size: u64::from_le_bytes(*size) as usize })
+        let ([MARK, id, sizes], []) = state.as_chunks() else { return None };
+        let sizes = u64::from_le_bytes(*sizes);
+        let (size, page_bits) = (sizes as u32 as usize, (sizes >> 32).trailing_zeros());
+        Some(Handle { id: i64::from_le_bytes(*id), size, page_bits })
     }
 
     #[inline]
     pub fn write(self, state: &mut Vec<u8>) {
+        let sizes = (self.page_bytes() as u64) << 32 | self.size as u64;
         state.clear();
-        state.extend_from_slice(
-            [MARK, self.id.to_le_bytes(), (self.size as u64).to_le_bytes()].as_flattened(),
-        );
+        state.extend_from_slice([MARK, self.id.to_le_bytes(), sizes.to_le_bytes()].as_flattened());
+    }
+
+    #[inline(always)]
+    pub fn page_bytes(self) -> usize {
+        1 << self.page_bits
+    }
+
+    /// The page of a byte, and its offset there.
+    #[inline(always)]
+    fn place(self, at: usize) -> (usize, usize) {
+        (at >> self.page_bits, at & (self.page_bytes() - 1))
+    }
+
+    /// For some bytes: each page, and the bytes' range in that page and among themselves.
+    #[inline(always)]
+    pub fn pieces(self, at: usize, len: usize) -> impl Iterator<Item = (usize, Range<usize>, Range<usize>)> {
+        let mut done = 0;
+        std::iter::from_fn(move || {
+            let ((page, offset), start) = (self.place(at + done), done);
+            done = len.min(done + self.page_bytes() - offset);
+            (start < len).then_some((page, offset..offset + done - start, start..done))
+        })
     }
 
     pub fn group(self) -> u16 {
@@ -48,17 +73,6 @@ pub struct Paged<'a> {
     pub pages: &'a Pages,
 }
 
-/// For some bytes of a state: each page, and the bytes' range in that page and among themselves.
-#[inline]
-fn pieces(at: usize, len: usize) -> impl Iterator<Item = (usize, Range<usize>, Range<usize>)> {
-    let mut done = 0;
-    std::iter::from_fn(move || {
-        let (page, offset, start) = ((at + done) / PAGE_BYTES, (at + done) % PAGE_BYTES, done);
-        done = len.min(done + PAGE_BYTES - offset);
-        (start < len).then_some((page, offset..offset + done - start, start..done))
-    })
-}
-
 #[cold]
 pub fn lost_page() -> Error {
     Error::bad_input("the snapshot lacks a page of an aggregate's state")
@@ -68,10 +82,9 @@ pub fn lost_page() -> Error {
 impl Paged<'_> {
     #[inline]
     fn read(&self, at: usize, to: &mut [u8]) -> Result<()> {
-        pieces(at, to.len()).try_for_each(|(page, within, own)| {
-            self.pages.read(self.handle.id, page, |page| {
-                page.get(within).map(|bytes| to[own].copy_from_slice(bytes))
-            })
+        self.handle.pieces(at, to.len()).try_for_each(|(page, within, own)| {
+            self.pages
+                .read(self.handle, page, |page| page.get(within).map(|bytes| to[own].copy_from_slice(bytes)))
         })
     }
 
@@ -81,9 +94,15 @@ impl Paged<'_> {
         if self.handle.size + len >= Self::SIZE_MAX {
             return Err(too_large(Self::SIZE_MAX));
         }
-        for (page, within, own) in pieces(self.handle.size, len) {
-            self.pages.write(self.handle.id, page, |page| {
-                page.reserve_exact(PAGE_BYTES - within.start);
+        for (page, within, own) in self.handle.pieces(self.handle.size, len) {
+            if within.start == 0 {
+                let mut new = Vec::with_capacity(self.handle.page_bytes());
+                fill(&mut new, own);
+                self.pages.replace(self.handle, page, new)?;
+                continue;
+            }
+            self.pages.write(self.handle, page, |page| {
+                page.reserve_exact(self.handle.page_bytes() - within.start);
                 (page.len() == within.start).then(|| fill(page, own))
             })?;
         }
@@ -111,10 +130,9 @@ impl Bytes for Paged<'_> {
 
     #[inline]
     fn word<const N: usize>(&self, at: usize) -> Result<[u8; N]> {
-        if at % PAGE_BYTES + N <= PAGE_BYTES {
-            return self.pages.read(self.handle.id, at / PAGE_BYTES, |page| {
-                page.get(at % PAGE_BYTES..)?.first_chunk().copied()
-            });
+        let (page, offset) = self.handle.place(at);
+        if offset + N <= self.handle.page_bytes() {
+            return self.pages.read(self.handle, page, |page| page.get(offset..)?.first_chunk().copied());
         }
         let mut word = [0; N];
         self.read(at, &mut word).map(|()| word)
@@ -127,8 +145,8 @@ impl BytesMut for Paged<'_> {
 
     #[inline]
     fn set(&mut self, at: usize, bytes: &[u8]) -> Result<()> {
-        pieces(at, bytes.len()).try_for_each(|(page, within, own)| {
-            self.pages.write(self.handle.id, page, |page| {
+        self.handle.pieces(at, bytes.len()).try_for_each(|(page, within, own)| {
+            self.pages.write(self.handle, page, |page| {
                 page.get_mut(within).map(|to| to.copy_from_slice(&bytes[own]))
             })
         })
@@ -144,10 +162,11 @@ impl BytesMut for Paged<'_> {
             return self.grow(size - self.handle.size, |page, own| page.resize(page.len() + own.len(), 0));
         };
         self.handle.size = size;
-        pieces(size, less).try_for_each(|(page, within, _)| {
-            self.pages.write(self.handle.id, page, |page| {
-                (page.len() == within.end).then(|| page.truncate(within.start))
-            })
+        self.handle.pieces(size, less).try_for_each(|(page, within, _)| match within.start {
+            0 => self.pages.replace(self.handle, page, Vec::new()),
+            kept => self
+                .pages
+                .write(self.handle, page, |page| (page.len() == within.end).then(|| page.truncate(kept))),
         })
     }
 
@@ -162,6 +181,6 @@ impl BytesMut for Paged<'_> {
     }
 
     fn spare(&self) -> Self {
-        Paged { handle: Handle { id: self.handle.id ^ SPARE, size: 0 }, pages: self.pages }
+        Paged { handle: Handle { id: self.handle.id ^ SPARE, size: 0, ..self.handle }, pages: self.pages }
     }
 }

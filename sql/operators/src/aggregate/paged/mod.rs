@@ -7,18 +7,23 @@ mod table;
 #[cfg(test)]
 pub(super) mod tests;
 
+use std::collections::BTreeMap;
+
 use flott_schema::Result;
 
 use super::bytes::{Bytes, BytesMut};
-use super::contract::Aggregate;
+use super::contract::{Aggregate, Rows, check_size};
+use crate::row::is_added;
 use array::{Handle, Paged};
 pub use table::{Pages, stored_state};
 
-/// A larger state moves into pages, and stays there until it is empty.
-pub const UNPAGED_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
-
 /// An [`Aggregate`] whose result needs only a few bytes of its state. No state starts with eight bytes `0xff`.
 pub trait Pageable: Clone + 'static {
+    /// A power of two. Small pages suit changes in random places.
+    const PAGE_BYTES: usize = 1 << 10;
+    /// Whether combining a state of many values is faster than adding each.
+    const COMBINES_FASTER: bool = false;
+
     fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()>;
 
     fn retract_from(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()>;
@@ -47,8 +52,8 @@ impl<Code: Pageable> Aggregate for Code {
         self.result_of(state, to)
     }
 
-    fn is_pageable(&self) -> bool {
-        true
+    fn page_bytes(&self) -> Option<usize> {
+        Some(Code::PAGE_BYTES)
     }
 
     fn with_pages(&self, pages: &Pages) -> Option<Box<dyn Aggregate>> {
@@ -81,8 +86,8 @@ impl<Code: Pageable> WithPages<Code> {
 }
 
 impl<Code: Pageable> Aggregate for WithPages<Code> {
-    fn is_pageable(&self) -> bool {
-        true
+    fn page_bytes(&self) -> Option<usize> {
+        Some(Code::PAGE_BYTES)
     }
 
     #[inline]
@@ -101,13 +106,32 @@ impl<Code: Pageable> Aggregate for WithPages<Code> {
         }
     }
 
+    fn update(&self, states: &mut [Vec<u8>], rows: &Rows) -> Result<()> {
+        let gathers =
+            Code::COMBINES_FASTER && rows.mask.set_indices().all(|row| is_added(rows.kinds.get(row)));
+        let mut gathered = BTreeMap::<usize, Vec<u8>>::new();
+        rows.each(|slot, is_added, value| {
+            let state = &mut states[slot];
+            match is_added {
+                true if gathers && is_handle(state) => {
+                    self.code.add_to(gathered.entry(slot).or_default(), value)
+                }
+                true => self.add(state, value),
+                false => self.retract(state, value),
+            }?;
+            check_size(state)
+        })?;
+        gathered.into_iter().try_for_each(|(slot, later)| self.merge(&mut states[slot], &later))
+    }
+
     /// The pages of `later` are freed.
     fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
         match (Handle::of(state), Handle::of(later)) {
             (None, None) => self.code.combine_with(state, later),
             (Some(handle), None) => self.change(handle, state, |paged| self.code.combine_with(paged, later)),
             (own, Some(other)) => {
-                let handle = own.map_or_else(|| self.pages.adopt(state, other.group(), &[]), Ok)?;
+                let handle =
+                    own.map_or_else(|| self.pages.adopt(state, Code::PAGE_BYTES, (other.group(), &[])), Ok)?;
                 let more = Paged { handle: other, pages: &self.pages };
                 self.change(handle, state, |paged| self.code.combine_with(paged, &more))?;
                 self.pages.free(&mut later.to_vec())

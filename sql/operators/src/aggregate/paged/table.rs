@@ -10,15 +10,19 @@ use std::rc::Rc;
 use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 
-use super::array::{Handle, PAGE_BYTES, Paged, SPARE, lost_page};
+use super::array::{Handle, Paged, SPARE, lost_page};
 use crate::aggregate::bytes::BytesMut;
+use crate::aggregate::contract::{Aggregate, STATE_BYTES_MAX};
 use crate::row::token::{put_bytes, put_int, take_bytes, take_int};
 use crate::state::{Budget, Maxima, RecordTable};
 use crate::view::KeyGroup;
 
 const NAME: &str = "paged-states";
-/// Pages that are touched before the table may evict again.
-const PINNED_MAX: usize = if cfg!(test) { 4 } else { 1024 };
+/// With checkpoints, a larger state moves into pages. It stays there until it is empty.
+const UNPAGED_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
+/// The pages that are touched before the table may evict again.
+const PINNED_BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 2 << 20 };
+const RECENT: usize = if cfg!(test) { 4 } else { 512 };
 /// An id, a page and its slot. No page has a negative id.
 type Recent = (i64, u32, u32);
 const NO_PAGE: Recent = (-1, 0, 0);
@@ -32,7 +36,9 @@ struct Table {
     budget: Option<Budget>,
     rows: RecordTable,
     /// Spares most accesses the hash table.
-    recent: Box<[Recent; PINNED_MAX]>,
+    recent: Box<[Recent; RECENT]>,
+    pinned_bytes: usize,
+    unpaged_bytes_max: Option<usize>,
     sequence: [i64; 1],
     saved: Maxima,
     key: Vec<u8>,
@@ -62,35 +68,55 @@ impl Table {
         Ok(())
     }
 
+    /// Without checkpoints pages only serve to spill, and one vector is faster.
+    fn unpaged_bytes_max(&mut self) -> usize {
+        *self.unpaged_bytes_max.get_or_insert_with(|| match self.ctx.task.snapshots.last_commit_waits() {
+            true => UNPAGED_BYTES_MAX,
+            false => (self.ctx.lease().share() / 2).min(STATE_BYTES_MAX / 4),
+        })
+    }
+
     fn release(&mut self) -> Result<()> {
-        if !self.rows.slots().is_empty() {
+        if std::mem::take(&mut self.pinned_bytes) > 0 {
             self.recent.fill(NO_PAGE);
         }
         self.rows.begin()
     }
 
-    #[inline(always)]
-    fn slot(&mut self, id: i64, page: usize) -> Result<u32> {
-        let place = ((id as usize).wrapping_mul(0x9e37_79b9) >> 24).wrapping_add(page) % PINNED_MAX;
-        match self.recent[place] {
-            (other, number, slot) if (other, number) == (id, page as u32) => Ok(slot),
-            _ => self.load(id, page).inspect(|slot| self.recent[place] = (id, page as u32, *slot)),
-        }
-    }
-
+    /// The slot of a page that may still have to be fetched.
     #[inline(never)]
-    fn load(&mut self, id: i64, page: usize) -> Result<u32> {
-        if self.rows.slots().len() >= PINNED_MAX {
+    fn touch(&mut self, id: i64, page: usize, bytes: usize) -> Result<u32> {
+        if self.pinned_bytes >= PINNED_BYTES_MAX {
             self.release()?;
         }
+        self.pinned_bytes += bytes;
         put_key(id, page, &mut self.key);
-        let slot = self.rows.touch(id as u16, &self.key);
+        Ok(self.rows.touch(id as u16, &self.key))
+    }
+
+    #[inline(always)]
+    fn slot(&mut self, handle: Handle, page: usize) -> Result<u32> {
+        let place = ((handle.id as usize).wrapping_mul(0x9e37_79b9) >> 24).wrapping_add(page) % RECENT;
+        let (id, number, slot) = self.recent[place];
+        if (id, number) == (handle.id, page as u32) {
+            return Ok(slot);
+        }
+        let slot = self.touch(handle.id, page, handle.page_bytes())?;
+        self.recent[place] = (handle.id, page as u32, slot);
         self.rows.fetch().map(|()| slot)
+    }
+
+    /// A page of any state, or with a key group as the id, its list.
+    fn row(&mut self, id: i64, page: usize) -> Result<u32> {
+        let slot = self.touch(id, page, 0)?;
+        self.rows.fetch()?;
+        self.pinned_bytes += self.rows.get(slot).2.len();
+        Ok(slot)
     }
 
     fn delete(&mut self, id: i64) -> Result<()> {
         for page in 0.. {
-            let slot = self.slot(id, page)?;
+            let slot = self.row(id, page)?;
             if self.rows.get(slot).2.is_empty() {
                 break;
             }
@@ -101,7 +127,7 @@ impl Table {
 
     /// Deletes the states of a key group that are not `kept`, which gets the id and the key of each.
     fn retain(&mut self, group: u16, mut kept: impl FnMut(i64, &[u8]) -> Result<bool>) -> Result<()> {
-        let slot = self.slot(group.into(), 0)?;
+        let slot = self.row(group.into(), 0)?;
         let (old, mut new) = (self.rows.get(slot).2.to_vec(), Vec::new());
         for (id, key) in listed(&old) {
             match kept(id, key)? {
@@ -110,7 +136,7 @@ impl Table {
             }
         }
         if new != old {
-            let slot = self.slot(group.into(), 0)?;
+            let slot = self.row(group.into(), 0)?;
             *self.rows.value_mut(slot) = new;
         }
         Ok(())
@@ -124,7 +150,9 @@ impl Pages {
             ctx: ctx.clone(),
             budget: Some(budget.expiring(None)),
             rows: RecordTable::default(),
-            recent: Box::new([NO_PAGE; PINNED_MAX]),
+            recent: Box::new([NO_PAGE; RECENT]),
+            pinned_bytes: 0,
+            unpaged_bytes_max: None,
             sequence: [0],
             saved: Maxima::default(),
             key: Vec::new(),
@@ -143,34 +171,64 @@ impl Pages {
 
     /// `read` gives nothing if the page is too short.
     #[inline(always)]
-    pub(super) fn read<T>(&self, id: i64, page: usize, read: impl FnOnce(&[u8]) -> Option<T>) -> Result<T> {
+    pub(super) fn read<T>(
+        &self,
+        handle: Handle,
+        page: usize,
+        read: impl FnOnce(&[u8]) -> Option<T>,
+    ) -> Result<T> {
         let table = &mut *self.0.borrow_mut();
-        let slot = table.slot(id, page)?;
+        let slot = table.slot(handle, page)?;
         read(table.rows.get(slot).2).ok_or_else(lost_page)
     }
 
     #[inline(always)]
     pub(super) fn write(
         &self,
-        id: i64,
+        handle: Handle,
         page: usize,
         write: impl FnOnce(&mut Vec<u8>) -> Option<()>,
     ) -> Result<()> {
         let table = &mut *self.0.borrow_mut();
-        let slot = table.slot(id, page)?;
+        let slot = table.slot(handle, page)?;
         write(table.rows.value_mut(slot)).ok_or_else(lost_page)
     }
 
-    /// Moves a plain state into pages, and leaves its handle. `key` is only for [`Self::sweep`].
-    pub fn adopt(&self, state: &mut Vec<u8>, group: u16, key: &[u8]) -> Result<Handle> {
+    pub(super) fn replace(&self, handle: Handle, page: usize, new: Vec<u8>) -> Result<()> {
+        let table = &mut *self.0.borrow_mut();
+        let slot = table.touch(handle.id, page, handle.page_bytes())?;
+        *table.rows.cleared(slot) = new;
+        Ok(())
+    }
+
+    /// Moves a state into pages if it is large enough. The place is as for [`Self::adopt`].
+    #[inline]
+    pub fn fit(&self, state: &mut Vec<u8>, aggregate: &dyn Aggregate, place: (u16, &[u8])) -> Result<()> {
+        if state.len() <= UNPAGED_BYTES_MAX {
+            return Ok(());
+        }
+        let bytes_max = self.0.borrow_mut().unpaged_bytes_max();
+        match aggregate.page_bytes().filter(|_| state.len() > bytes_max) {
+            Some(page_bytes) => self.adopt(state, page_bytes, place).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// Moves a plain state of a key group into pages, and leaves its handle. `key` is only for [`Self::sweep`].
+    pub fn adopt(
+        &self,
+        state: &mut Vec<u8>,
+        page_bytes: usize,
+        (group, key): (u16, &[u8]),
+    ) -> Result<Handle> {
         let mut table = self.0.borrow_mut();
         table.open()?;
         table.sequence[0] += 1;
         // Tasks count on their own, so after a rescale only the key group tells their ids apart.
-        let (id, slot) = ((table.sequence[0] * 2 * SPARE) | i64::from(group), table.slot(group.into(), 0)?);
+        let (id, slot) = ((table.sequence[0] * 2 * SPARE) | i64::from(group), table.row(group.into(), 0)?);
         put_listed((id, key), table.rows.value_mut(slot));
         drop(table);
-        let mut paged = Paged { handle: Handle { id, size: 0 }, pages: self };
+        let mut paged = Paged { handle: Handle { id, size: 0, page_bits: page_bytes.ilog2() }, pages: self };
         paged.put(&std::mem::take(state))?;
         paged.handle.write(state);
         Ok(paged.handle)
@@ -212,12 +270,12 @@ impl Pages {
 
 /// The bytes of a state in a snapshot, which may be a handle.
 pub fn stored_state(group: &KeyGroup<'_>, state: Vec<u8>) -> Result<Vec<u8>> {
-    let Some(Handle { id, size }) = Handle::of(&state) else { return Ok(state) };
+    let Some(handle) = Handle::of(&state) else { return Ok(state) };
     let (mut all, mut key) = (Vec::new(), Vec::new());
-    for page in 0..size.div_ceil(PAGE_BYTES) {
-        put_key(id, page, &mut key);
+    for (page, _, own) in handle.pieces(0, handle.size) {
+        put_key(handle.id, page, &mut key);
         all.append(&mut group.record(NAME, &key)?);
-        if all.len() != size.min((page + 1) * PAGE_BYTES) {
+        if all.len() != own.end {
             return Err(lost_page());
         }
     }

@@ -10,11 +10,13 @@ use flott_dataflow::snapshot::Snapshots;
 use flott_types::Type;
 
 use super::Pages;
-use super::array::{PAGE_BYTES, Paged};
+use super::array::Paged;
 use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::{Call, Function, Group};
 use crate::rank::driver::{Driver, KINDS, NO_MEMORY, Random};
 use crate::state::{Budget, Emit};
+
+const PAGE_BYTES: usize = 1024;
 
 /// They evict all that they may.
 pub fn pages() -> Pages {
@@ -38,7 +40,8 @@ fn pages_have_the_bytes_of_one_vector() {
         .unwrap();
     }
     let (pages, mut plain) = (pages(), vec![7; 5000]);
-    let mut paged = Paged { handle: pages.adopt(&mut plain.clone(), 3, &[]).unwrap(), pages: &pages };
+    let mut paged =
+        Paged { handle: pages.adopt(&mut plain.clone(), PAGE_BYTES, (3, &[])).unwrap(), pages: &pages };
     for seed in 0..400 {
         change(&mut plain, &mut Random(seed));
         change(&mut paged, &mut Random(seed));

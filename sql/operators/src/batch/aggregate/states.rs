@@ -12,7 +12,7 @@ use flott_dataflow::columnar::{Kinds, RowKind};
 use flott_schema::Result;
 
 use super::accumulators::{Accumulator, Rows};
-use crate::aggregate::{self, Aggregate, Call, Pages, UNPAGED_BYTES_MAX};
+use crate::aggregate::{self, Aggregate, Call, Pages};
 use crate::row::Output;
 use crate::row::token::items;
 
@@ -49,22 +49,17 @@ impl States {
 
     /// Moves large states into pages, and counts the memory of the others.
     fn count(&mut self, rows: &Rows) -> Result<()> {
-        let (pages, mut moved) = (
-            self.pages.as_ref().filter(|_| self.aggregate.get().is_some_and(|code| code.is_pageable())),
-            Ok(()),
-        );
+        let (paging, mut moved) = (self.pages.as_ref().zip(self.aggregate.get()), Ok(()));
         rows.each(|_, group| {
             let state = &mut self.states[group];
-            if let Some((pages, key_group)) =
-                pages.filter(|_| state.len() > UNPAGED_BYTES_MAX && moved.is_ok())
-            {
-                moved = pages.adopt(state, *key_group, &[]).map(drop);
+            if let Some(((pages, key_group), aggregate)) = paging.filter(|_| moved.is_ok()) {
+                moved = pages.fit(state, &**aggregate, (*key_group, &[]));
             }
             let bytes = state.capacity();
             self.heap_bytes =
                 self.heap_bytes + bytes - std::mem::replace(&mut self.counted[group], bytes as u32) as usize;
         });
-        moved.and_then(|()| pages.map_or(Ok(()), |(pages, _)| pages.release()))
+        moved.and_then(|()| self.pages.iter().try_for_each(|(pages, _)| pages.release()))
     }
 }
 
