@@ -12,7 +12,7 @@ SLOW_ROWS_PER_SECOND = 10
 CHECKPOINTS = 5
 # The values are all different, and in no order.
 VALUE = "MOD(id * 48271, 2147483647)"
-# Each has a title, settings, and a call over the values `v` of a table.
+# Each has a title, the settings of batch mode or none, and a call over the values `v` of a table.
 QUERIES: list[tuple[str, Settings, str, str]] = [
     ("`PERCENTILE`", {}, "PERCENTILE(v, 0.99)", "inserts"),
     ("the same in batch mode", {"execution.runtime-mode": "batch"}, "PERCENTILE(v, 0.99)", "inserts"),

@@ -297,11 +297,12 @@ class Bench:
     def groups(self) -> None:
         rows = int(self.args.scale * 10_000_000)
         heading("work", "Flott", "growth", "peak MiB", "with 32 mb", "peak MiB", "KiB per checkpoint")
-        for title, settings, call, table in groups.QUERIES:
+        for title, mode, call, table in groups.QUERIES:
             try:
+                settings = mode or CHECKPOINTS
                 small, large = (self.ours(groups.script(call, table, count), settings) for count in (rows // 10, rows))
                 spilled = self.ours(groups.script(call, table, rows), settings | {BUDGET: "32 mb"})
-                written = "" if settings == BATCH else groups.checkpoint_kib(self.args.flott, call, table, rows)
+                written = "" if mode else groups.checkpoint_kib(self.args.flott, call, table, rows)
                 row(title, large.cpu, large.cpu / small.cpu, round(large.peak_mib), spilled.cpu, round(spilled.peak_mib), written)
             except Failure as failure:
                 self.fail(title, failure)
