@@ -11,7 +11,7 @@
   tasks     the wall time of those jobs with one task and with two
   skew      the wall time of aggregates with two tasks, if one key has half of the rows
   expiry    the size of checkpoints over time, with a time to live and without
-  groups    aggregates of one group with 10 million values: cost, memory under a small budget, and the size of a checkpoint
+  groups    aggregates of one group with 3 million values: cost, memory under a small budget, and the size of a checkpoint
   timed     OVER, distinct counts in windows and a temporal join: their cost, and their growth with even keys and with a hot one
   patterns  the same for Nexmark's four pattern queries
   functions the rate of functions in Python over 100 million rows, with their child processes
@@ -295,7 +295,7 @@ class Bench:
                 row(*run.result())
 
     def groups(self) -> None:
-        rows = int(self.args.scale * 10_000_000)
+        rows = int(self.args.scale * 3_000_000)
         heading("work", "Flott", "growth", "peak MiB", "with 32 mb", "peak MiB", "KiB per checkpoint")
         for title, mode, call, table in groups.QUERIES:
             try:

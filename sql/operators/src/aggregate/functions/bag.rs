@@ -60,7 +60,7 @@ fn last_entry(bag: &(impl Bytes + ?Sized)) -> Result<usize> {
     Ok(bag.size() - OVERHEAD - bag.size_at(bag.size() - 4)?)
 }
 
-/// The place of the offset of a value's oldest entry, or of the 0 that ends its chain. And that offset.
+/// The place of the offset of a value's oldest entry, and that offset. For a new value, its bucket and 0.
 #[inline]
 fn link_of(bag: &impl Bytes, value: &[u8]) -> Result<(usize, usize)> {
     let bucket = match bag.size_at(BUCKETS)? {
@@ -70,7 +70,8 @@ fn link_of(bag: &impl Bytes, value: &[u8]) -> Result<(usize, usize)> {
     let mut link = HEADER + 4 * bucket;
     loop {
         match bag.size_at(link)? {
-            entry if entry == 0 || *value_at(bag, entry)? == *value => return Ok((link, entry)),
+            0 => return Ok((HEADER + 4 * bucket, 0)),
+            entry if *value_at(bag, entry)? == *value => return Ok((link, entry)),
             entry => link = entry + CHAIN,
         }
     }
@@ -142,6 +143,8 @@ impl Bag {
         }
         let mut head = [0; VALUE];
         set_size(&mut head, LENGTH, value.len());
+        // At the start of its chain, it changes no page of older entries.
+        set_size(&mut head, CHAIN, if oldest == 0 { bag.size_at(link)? } else { 0 });
         match self {
             Bag::Counted => set_i64(&mut head, COUNT, count),
             Bag::Queued => set_size(&mut head, LAST_EQUAL, entry),
