@@ -136,6 +136,11 @@ impl Group {
 }
 
 impl Grouping {
+    fn sweep(&mut self) -> Result<()> {
+        let Some(states) = &mut self.states else { return Ok(()) };
+        states.sweep((&mut self.groups, &self.accumulators), self.ctx.task.now_ms(), self.ttl_ms)
+    }
+
     /// Drops retractions from empty groups, as Flink does: a changelog may start in the middle.
     fn without_strays(
         &self,
@@ -298,9 +303,7 @@ impl Grouping {
 
 impl Stateful for Grouping {
     fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        if let Some(states) = &mut self.states {
-            states.sweep((&mut self.groups, &self.accumulators), self.ctx.task.now_ms(), self.ttl_ms)?;
-        }
+        self.sweep()?;
         // Changes stay together, since they may cancel.
         match self.spec.retracts {
             true => self.take(batch, out)?,
@@ -350,6 +353,7 @@ impl Stateful for Grouping {
     }
 
     fn freeze(&mut self) -> Result<()> {
+        self.sweep()?;
         if self.generation != [0] {
             self.saved.save(&self.generation)?;
         }

@@ -72,7 +72,7 @@ impl Table {
     fn unpaged_bytes_max(&mut self) -> usize {
         *self.unpaged_bytes_max.get_or_insert_with(|| match self.ctx.task.snapshots.last_commit_waits() {
             true => UNPAGED_BYTES_MAX,
-            false => (self.ctx.lease().share() / 2).min(STATE_BYTES_MAX / 4),
+            false => (self.ctx.lease().share() / 4).min(STATE_BYTES_MAX / 4),
         })
     }
 
@@ -237,11 +237,13 @@ impl Pages {
     /// Empties a state, with its pages if it has any.
     #[inline]
     pub fn free(&self, state: &mut Vec<u8>) -> Result<()> {
-        let handle = Handle::of(state);
+        if let Some(handle) = Handle::of(state) {
+            // This reads no page.
+            Paged { handle, pages: self }.resize_to(0)?;
+            self.0.borrow_mut().retain(handle.group(), |id, _| Ok(id != handle.id & !SPARE))?;
+        }
         state.clear();
-        handle.map_or(Ok(()), |handle| {
-            self.0.borrow_mut().retain(handle.group(), |id, _| Ok(id != handle.id & !SPARE))
-        })
+        Ok(())
     }
 
     /// Deletes the states whose groups have expired. `states_of` gives the handles that a key group's key has now.

@@ -132,6 +132,14 @@ fn pages_live_as_long_as_their_group() {
 }
 
 #[test]
+fn an_idle_task_drops_the_pages_of_expired_groups() {
+    let mut driver = Driver::new(last_value(CHANGES), KINDS[0], 100);
+    driver.push(&rows("+I", 1, 0..500));
+    driver.wait(200);
+    assert_eq!(driver.stored_bytes(), 0);
+}
+
+#[test]
 fn the_format_is_frozen() {
     let mut driver = Driver::new(last_value(CHANGES), KINDS[0], 0);
     driver.push(&rows("+I", 1, 0..100));

@@ -13,8 +13,8 @@ use smallvec::SmallVec;
 use flott_schema::Result;
 use flott_types::Type;
 
-use super::states::States;
-use crate::aggregate::{Call, Function, Pages, overflow, put_number};
+use super::states::{Paging, States};
+use crate::aggregate::{Call, Function, overflow, put_number};
 use crate::row::token::{take_int, take_wide};
 use crate::row::{Values, arrow_error, float_of, narrow};
 
@@ -88,7 +88,7 @@ pub trait Accumulator {
 
 pub const STATE_COLUMNS: usize = 2;
 
-pub fn accumulator(call: &Call, pages: &Option<(Pages, u16)>) -> Box<dyn Accumulator> {
+pub fn accumulator(call: &Call, pages: &Option<Paging>) -> Box<dyn Accumulator> {
     let numbers = |fold| Box::new(Numbers { call: call.clone(), fold, cells: Vec::new() });
     match (call.function, &call.argument_type) {
         (Function::Count, _) => Box::new(Counts::default()),

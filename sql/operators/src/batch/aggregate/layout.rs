@@ -17,7 +17,8 @@ use flott_schema::Result;
 use flott_types::Type;
 
 use super::accumulators::STATE_COLUMNS;
-use crate::aggregate::{Call, Function, Pages};
+use super::states::Paging;
+use crate::aggregate::{Call, Function};
 use crate::batch::keys::conform;
 
 /// Groups insert-only rows by their first columns. Emits the keys, then the results.
@@ -46,8 +47,8 @@ pub struct Layout {
     pub state_width: usize,
     /// What other batches feed, by their width.
     pub feeds: Vec<(usize, Vec<Feed>)>,
-    /// Where large states go, with a key group of this task. `None` if states go to another task.
-    pub pages: Option<(Pages, u16)>,
+    /// `None` if states go to another task.
+    pub pages: Option<Paging>,
 }
 
 fn position(list: &mut Vec<usize>, from: usize, item: usize) -> usize {
@@ -66,7 +67,7 @@ fn feed((accumulator, call): (usize, &Call)) -> Feed {
 
 impl HashAggregate {
     /// The main table comes first.
-    pub(super) fn layouts(&self, pages: Option<(Pages, u16)>) -> Vec<Rc<Layout>> {
+    pub(super) fn layouts(&self, pages: Option<Paging>) -> Vec<Rc<Layout>> {
         let Self { keys, calls, input } = self;
         let mut plain = Vec::new();
         // For each DISTINCT argument: the keys, itself and its filters; and what the rows of its table feed.

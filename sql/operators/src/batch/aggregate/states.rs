@@ -16,13 +16,16 @@ use crate::aggregate::{self, Aggregate, Call, Pages};
 use crate::row::Output;
 use crate::row::token::items;
 
+/// Where large states go, with a key group of this task.
+pub type Paging = (Pages, u16);
+
 pub struct States {
     /// Without DISTINCT, which has a table of its own.
     call: Call,
     /// Opened by the first use, which can fail.
     aggregate: OnceCell<Box<dyn Aggregate>>,
-    /// With their key group. `None` if states go to another task.
-    pages: Option<(Pages, u16)>,
+    /// `None` if states go to another task.
+    pages: Option<Paging>,
     states: Vec<Vec<u8>>,
     /// The capacity of each state when it was last counted, and the sum of those.
     counted: Vec<u32>,
@@ -30,13 +33,13 @@ pub struct States {
 }
 
 impl States {
-    pub fn new(call: &Call, pages: Option<(Pages, u16)>) -> Self {
+    pub fn new(call: &Call, pages: Option<Paging>) -> Self {
         let (call, aggregate) = (Call { is_distinct: false, ..call.clone() }, OnceCell::new());
         States { call, aggregate, pages, states: Vec::new(), counted: Vec::new(), heap_bytes: 0 }
     }
 
     fn open<'a>(
-        (call, pages): (&Call, &Option<(Pages, u16)>),
+        (call, pages): (&Call, &Option<Paging>),
         cell: &'a OnceCell<Box<dyn Aggregate>>,
     ) -> Result<&'a dyn Aggregate> {
         if let Some(aggregate) = cell.get() {
