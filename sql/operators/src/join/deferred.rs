@@ -3,6 +3,8 @@
 //! They wait about as long as joining them will take. Several updates of a row become one meanwhile, so a backlog does not
 //! pass over those partners for every batch. The changes of a key keep their order. None waits beyond a barrier.
 
+use std::rc::Rc;
+
 use hashbrown::HashMap;
 
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
@@ -23,15 +25,25 @@ const ROUND_BYTES_MAX: usize = 8 << 20;
 /// With more rows, the changes of a key do not cancel.
 const KEY_ROWS_MAX: usize = 8;
 
+/// When the changes of a join may wait.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Deferral {
+    #[default]
+    Never,
+    /// Without checkpoints, an error that a later change would retract fails the job after a second.
+    WithCheckpoints,
+    Always,
+}
+
 struct Key {
-    key: Box<[u8]>,
+    key: Rc<[u8]>,
     rows: Vec<(RowKind, Vec<u8>)>,
 }
 
 /// The waiting changes of one input.
 #[derive(Default)]
 pub struct Deferred {
-    places: HashMap<Box<[u8]>, usize>,
+    places: HashMap<Rc<[u8]>, usize>,
     keys: Vec<Key>,
     bytes: usize,
     partners: usize,
@@ -73,9 +85,10 @@ impl Deferred {
                 (now_ms, ROUND_PARTNERS_MAX.max(ROUND_GROWTH_MAX * partners));
         }
         for (key, _) in keys {
-            self.places.insert((*key).into(), self.keys.len());
-            self.keys.push(Key { key: (*key).into(), rows: Vec::new() });
-            self.bytes += 2 * (key.len() + size_of::<Key>());
+            let key = Rc::<[u8]>::from(*key);
+            self.bytes += key.len() + 2 * size_of::<Key>();
+            self.places.insert(key.clone(), self.keys.len());
+            self.keys.push(Key { key, rows: Vec::new() });
         }
         self.partners += partners;
         self.is_due |= self.partners >= self.partners_max;

@@ -23,6 +23,7 @@ mod view;
 mod window;
 
 pub use clocked::ClockedJoin;
+pub use deferred::Deferral;
 pub use dynamic_filter::DynamicFilter;
 pub use interval::Expiry;
 pub use lookup::{Load, LookupJoin};

@@ -12,7 +12,7 @@ use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::changes::{Change, Items, cancel, changes, starts_update};
-use super::deferred::{Deferred, PARTNERS_MIN};
+use super::deferred::{Deferral, Deferred, PARTNERS_MIN};
 use super::interval::{Expiry, Interval};
 use super::meeting::{Meeting, Run};
 use super::pairs::{PADDING, Shape, Stored, part_rows};
@@ -46,7 +46,7 @@ pub struct StreamingJoin {
     pub cancels: bool,
     /// Whether changes with many partners may wait for those that cancel them. It is set for each start.
     #[serde(skip)]
-    pub defers: bool,
+    pub deferral: Deferral,
 }
 
 impl StreamingJoin {
@@ -64,7 +64,7 @@ impl StreamingJoin {
             expiry,
             unique: Default::default(),
             cancels: false,
-            defers: false,
+            deferral: Deferral::Never,
         }
     }
 
@@ -132,6 +132,7 @@ struct Joining {
     idle_timers: Vec<Deadlines>,
     /// Input that is not yet probed, with its side.
     waiting: Option<(usize, ChangeBatch)>,
+    defers: bool,
     deferred: [Deferred; 2],
     /// Whether `waiting` has been deferred before.
     has_waited: bool,
@@ -158,6 +159,10 @@ impl Spec for StreamingJoin {
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
             idle_timers: idle.map(|name| Deadlines::open(ctx, name)).collect::<Result<_>>()?,
             waiting: None,
+            defers: match self.deferral {
+                Deferral::WithCheckpoints => ctx.task.snapshots.last_commit_waits(),
+                other => other == Deferral::Always,
+            },
             deferred: Default::default(),
             has_waited: false,
             current: None,
@@ -258,7 +263,7 @@ impl Joining {
         let mut probed = Vec::from_iter(probed.iter().copied().zip(other.find(own.keys(), &probed)?));
         // A search meets few of the partners.
         let may_wait =
-            spec.defers && spec.cancels && spec.retracts[side] && self.searches[1 - side].is_none();
+            self.defers && spec.cancels && spec.retracts[side] && self.searches[1 - side].is_none();
         if may_wait && amended.is_none() && !self.has_waited {
             self.defer((side, &batch, &slots), &mut changes, &mut probed);
         }

@@ -11,7 +11,7 @@ use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_schema::Result;
 use flott_types::Type;
 
-use super::{Condition, Expiry, MultiJoin, Shape, StreamingJoin};
+use super::{Condition, Deferral, Expiry, MultiJoin, Shape, StreamingJoin};
 use crate::row::integers;
 use crate::state::Ttl;
 use crate::testing::{BACKENDS, Driven, Random, Table};
@@ -108,7 +108,9 @@ fn any_changes_give_the_join_of_the_live_rows() {
         // Rows that differ only in a varying column can stand for each other, so their numbers are unique.
         let (varies, mut number) = (seed % 9 == 8 && on.is_none(), 0);
         spec.varying = retracts.map(|retracts| Vec::from_iter((varies && retracts).then_some(2)));
-        (spec.defers, spec.cancels) = (seed >= 72, seed >= 72);
+        if seed >= 72 {
+            (spec.deferral, spec.cancels) = (Deferral::Always, true);
+        }
         let mut driven = Driven::new(spec.clone(), BACKENDS[seed % 3], Ttl::default());
         let (mut live, mut table) = ([Vec::<Row>::new(), Vec::new()], Table::default());
         for round in 0..24 {
@@ -219,7 +221,11 @@ fn an_update_stays_one_update() {
 
 #[test]
 fn updates_with_many_partners_wait_and_become_one() {
-    let spec = StreamingJoin { cancels: true, defers: true, ..join([true, false], [false, true], None) };
+    let spec = StreamingJoin {
+        cancels: true,
+        deferral: Deferral::Always,
+        ..join([true, false], [false, true], None)
+    };
     let mut driven = Driven::new(spec, BACKENDS[0], Ttl::default());
     driven.push(0, &Vec::from_iter((0..51).map(|at| format!("+I {} {at} 0", at / 50))));
     assert_eq!(driven.push(1, &["+I 0 7 0", "+I 1 7 0"]).len(), 102);

@@ -57,7 +57,7 @@ impl Plan {
         let (mut groups, mut errors, merged) = (Groups::default(), Vec::new(), self.merged_tables());
         let (mut senders, letter_scan, is_of_streams) =
             (Senders::default(), self.letter_scan(), self.is_of_streams());
-        let (consolidations, mut watched) = (self.consolidations(), Vec::new());
+        let (consolidations, deferrals, mut watched) = (self.consolidations(), self.deferrals(), Vec::new());
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
@@ -138,8 +138,7 @@ impl Plan {
                     let keyed = Vec::from_iter(keyed);
                     let signature =
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
-                    let (make, has) =
-                        self.spec_of(at, self.deferring(spec).as_ref().unwrap_or(spec), &name)?;
+                    let (make, has) = self.spec_of(at, &spec.deferring(deferrals[at]), &name)?;
                     let ttl = node.ttl(&self.settings);
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";

@@ -1,17 +1,19 @@
-//! Chooses where changes that cancel are dropped. That changes neither tables nor state, so it is no node, and stored
+//! Chooses where changes wait for those that cancel them. That changes neither tables nor state, so it is no node, and stored
 //! plans do not have it.
 
 use std::collections::BTreeSet;
 
 use flott_dataflow::api::ChangeStream;
+use flott_table::aggregate::Call;
 use flott_table::consolidate::Consolidating;
-use flott_table::join::StreamingJoin;
+use flott_table::join::Deferral;
 use flott_table::over::Pace;
 use flott_table::state::{Emit, Ttl};
 use flott_types::connector::Changelog;
 
 use super::node::{Node, Step};
 use super::operator::Operator;
+use super::passing::may_fail_in_passing;
 use super::plan::Plan;
 use crate::former::Feature;
 
@@ -63,11 +65,36 @@ impl Plan {
             || self.nodes.iter().any(|(node, _)| node.ttl(settings) != Ttl::default()))
     }
 
-    /// A join as it runs, if its changes with many partners may wait.
-    pub(super) fn deferring(&self, operator: &Operator) -> Option<Operator> {
-        let Operator::Join { spec, condition } = operator else { return None };
-        let deferring = || StreamingJoin { defers: true, ..spec.clone() };
-        self.may_skip_states().then(|| Operator::Join { spec: deferring(), condition: condition.clone() })
+    /// For each node, when it and all later ones can bear that changes come late, and out of order between keys.
+    pub(super) fn deferrals(&self) -> Vec<Deferral> {
+        if !self.may_skip_states() {
+            return vec![Deferral::Never; self.nodes.len()];
+        }
+        let is_bounded = self.nodes.iter().all(|(node, _)| node.is_bounded);
+        let judging =
+            |fails: bool| if fails && !is_bounded { Deferral::WithCheckpoints } else { Deferral::Always };
+        let mut all = vec![Deferral::Always; self.nodes.len()];
+        for (at, (node, inputs)) in self.nodes.iter().enumerate().rev() {
+            let own = match &node.step {
+                Step::Calc { filter, project } => {
+                    judging(filter.iter().chain(project).any(may_fail_in_passing))
+                }
+                Step::Stateful { spec: Operator::Join { condition, .. }, .. } => {
+                    judging(condition.iter().any(may_fail_in_passing))
+                }
+                // A conflict fails the job after a timeout.
+                Step::Stateful { spec: Operator::FirstWins(_), .. } => Deferral::Never,
+                Step::Stateful { spec: Operator::Group { spec, .. }, .. } => {
+                    let minds =
+                        |call: &Call| call.function.is_ordered() || call.function.name() == "SINGLE_VALUE";
+                    if spec.calls.iter().any(minds) { Deferral::Never } else { Deferral::Always }
+                }
+                _ => Deferral::Always,
+            };
+            all[at] = all[at].min(own);
+            inputs.iter().for_each(|input| all[*input] = all[*input].min(all[at]));
+        }
+        all
     }
 
     /// For each node, whether its changes are consolidated.

@@ -10,7 +10,7 @@ use flott_table::conflict::FirstWins;
 use flott_table::convert::Convert;
 use flott_table::first::FirstRow;
 use flott_table::join::{
-    ClockedJoin, DynamicFilter, MultiJoin, Shape, StreamingJoin, TemporalJoin, WindowJoin,
+    ClockedJoin, Deferral, DynamicFilter, MultiJoin, Shape, StreamingJoin, TemporalJoin, WindowJoin,
 };
 use flott_table::over as spec;
 use flott_table::pattern::{Operand, Timing};
@@ -117,6 +117,15 @@ impl Operator {
             Operator::Sliced(spec) => Some(Arc::new(Extended { spec, first_calls, repeats: false })),
             _ => None,
         }
+    }
+
+    /// Only a regular join defers changes.
+    pub fn deferring(&self, deferral: Deferral) -> Operator {
+        let mut operator = self.clone();
+        if let Operator::Join { spec, .. } = &mut operator {
+            spec.deferral = deferral;
+        }
+        operator
     }
 
     /// The shape and the condition of a join of two inputs.
