@@ -443,7 +443,19 @@ impl StateBackend for OperatorState {
     }
 
     fn write(&self, table: TableId, rows: Box<dyn FrozenRows>) -> Result<()> {
-        self.keyed()?.write(table.0, rows).at(|| self.place())
+        let (keyed, current) = (self.keyed()?, self.shared.current.borrow());
+        let layer = current.as_ref().filter(|current| !current.is_abandoned && self.can_fetch());
+        match layer.and_then(|current| current.layers.get(&self.operator)) {
+            // The operator is still at work on what precedes the barrier, and its table will no longer have these rows.
+            Some((layer, unfrozen)) if unfrozen.contains(&table.0) => {
+                let mut sink = keyed.pipeline.sink(layer.clone(), table.0);
+                sink.rows(rows);
+                sink.done();
+                keyed.pipeline.check_usable()
+            }
+            _ => keyed.write(table.0, rows),
+        }
+        .at(|| self.place())
     }
 
     fn set_list(&self, name: &str, mode: ListMode, item_type: &str, items: Vec<Vec<u8>>) -> Result<()> {

@@ -109,7 +109,7 @@ impl Pipeline {
         Layer::new(snapshot, tables, self.run_bytes(), &self.spares)
     }
 
-    /// Opens a layer for a snapshot's rows. Later writes are not part of it.
+    /// Opens a layer for a snapshot's rows. Only its sinks add to it.
     pub(crate) fn begin(&self, snapshot: Arc<Pending>, tables: Vec<TableSnapshot>) -> Result<Arc<Layer>> {
         let mut state = lock(&self.state);
         self.check(&state)?;

@@ -72,6 +72,25 @@ fn rows_can_be_fetched_wherever_they_are_at_the_moment() {
     assert_eq!(cluster.restored(1, &taken).0, first.into_iter().collect());
 }
 
+/// An operator that has held input back works on it once the barrier has come, and may evict rows meanwhile.
+#[test]
+fn rows_that_are_evicted_before_their_table_is_frozen_are_in_the_snapshot() {
+    let mut cluster = Cluster::new(Backend::RocksDb);
+    let mut tasks = cluster.tasks(1, None);
+    (1..4).for_each(|key| tasks[0].first.set(key, Some("old")));
+    tasks[0].first.write_out();
+    let checkpoint = cluster.begin(&mut tasks, SnapshotKind::Checkpoint);
+    for (key, value) in [(1, None), (2, Some("evicted")), (4, Some("evicted")), (5, Some("evicted"))] {
+        tasks[0].first.set(key, value);
+        tasks[0].first.write_out();
+    }
+    tasks[0].first.set(5, Some("frozen"));
+    assert_eq!(tasks[0].first.fetch(0..5), rows(&[(2, "evicted"), (3, "old"), (4, "evicted")]));
+    let taken = cluster.end(&mut tasks, checkpoint, SnapshotKind::Checkpoint).unwrap();
+    let wanted = rows(&[(2, "evicted"), (3, "old"), (4, "evicted"), (5, "frozen")]);
+    assert_eq!(cluster.restored(1, &taken).0, wanted);
+}
+
 #[test]
 fn many_written_rows_go_to_the_database_and_are_found_there() {
     let mut cluster = Cluster::new(Backend::RocksDb);
