@@ -2,9 +2,21 @@
 
 use std::ops::Deref;
 
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 
-use super::contract::STATE_BYTES_MAX;
+/// With its result, a state in one vector then fits a row of the backend.
+pub const STATE_BYTES_MAX: usize = if cfg!(test) { 8 << 20 } else { 512 << 20 };
+
+#[inline]
+pub fn check_size(state: &[u8]) -> Result<()> {
+    if state.len() > STATE_BYTES_MAX { Err(too_large(STATE_BYTES_MAX)) } else { Ok(()) }
+}
+
+#[cold]
+pub fn too_large(bytes_max: usize) -> Error {
+    Error::user(format!("an aggregate holds more than {} MiB for one group", bytes_max >> 20))
+        .with_remedy("use a more selective key, or a window")
+}
 
 /// Only pages can fail. Numbers are little-endian, and a size has 32 bits.
 pub trait Bytes {

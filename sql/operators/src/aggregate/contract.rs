@@ -7,13 +7,11 @@ use flott_dataflow::columnar::Kinds;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
+use super::bytes::check_size;
 use super::function::{Call, Function};
 use super::paged::Pages;
 use crate::row::token::{put_bytes, put_int, put_wide};
 use crate::row::{Values, float_of, is_added};
-
-/// With its result, a state in one vector then fits a row of the backend.
-pub const STATE_BYTES_MAX: usize = if cfg!(test) { 8 << 20 } else { 512 << 20 };
 
 /// The rows of a batch, for one call.
 #[derive(Clone, Copy)]
@@ -103,17 +101,6 @@ pub trait Aggregate {
         }
         Ok(())
     }
-}
-
-#[inline]
-pub fn check_size(state: &[u8]) -> Result<()> {
-    if state.len() > STATE_BYTES_MAX { Err(too_large(STATE_BYTES_MAX)) } else { Ok(()) }
-}
-
-#[cold]
-pub fn too_large(bytes_max: usize) -> Error {
-    Error::user(format!("an aggregate holds more than {} MiB for one group", bytes_max >> 20))
-        .with_remedy("use a more selective key, or a window")
 }
 
 pub fn overflow(call: &Call) -> Error {

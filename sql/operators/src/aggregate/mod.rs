@@ -11,6 +11,7 @@ mod function;
 mod functions;
 mod group;
 mod local;
+mod pageable;
 mod paged;
 mod stored;
 #[cfg(test)]

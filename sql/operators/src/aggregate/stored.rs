@@ -308,7 +308,9 @@ impl Stored {
                 }
                 let (state, apart) =
                     (&mut call.states[slot as usize], &mut self.apart[slot as usize * width + number]);
-                call.pages.iter().try_for_each(|pages| pages.fit(state, &*call.aggregate, (group, own)))?;
+                call.pages
+                    .iter()
+                    .try_for_each(|pages| pages.fit(state, call.aggregate.page_bytes(), (group, own)))?;
                 if state.len() <= INLINE_BYTES_MAX {
                     *apart = None;
                 } else if apart.is_none() {

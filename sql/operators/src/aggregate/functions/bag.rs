@@ -8,8 +8,7 @@ use flott_schema::Result;
 
 use super::hash::xxh64;
 use super::words::{set_i64, set_size};
-use crate::aggregate::bytes::{Bytes, BytesMut};
-use crate::aggregate::contract::too_large;
+use crate::aggregate::bytes::{Bytes, BytesMut, too_large};
 
 // The header.
 const FIRST: usize = 0;

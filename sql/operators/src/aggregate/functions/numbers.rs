@@ -9,7 +9,7 @@ use super::bag::{self, Bag};
 use super::words::{add_i64, i64_at, i128_at, set_i128};
 use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::function::{Definition, Empty, Growth, Kept, Retraction};
-use crate::aggregate::paged::Pageable;
+use crate::aggregate::pageable::Pageable;
 use crate::aggregate::{Aggregate, Call, Function, overflow, put_number};
 use crate::row::token::{NULL, put_int, take_bytes, take_int, take_wide};
 use crate::row::{Values, float_of};

@@ -18,7 +18,7 @@ use crate::aggregate::Call;
 use crate::aggregate::arguments::{Packed, Written, field};
 use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::function::{Definition, Growth};
-use crate::aggregate::paged::Pageable;
+use crate::aggregate::pageable::Pageable;
 use crate::row::token::{NULL, put_int, take_int, take_null};
 use crate::row::{Values, float_of};
 

@@ -14,7 +14,7 @@ use flott_types::Type;
 use flott_udf::Aggregator;
 
 use super::lists::fields;
-use crate::aggregate::contract::check_size;
+use crate::aggregate::bytes::check_size;
 use crate::aggregate::{Aggregate, Call, Definition, Function, Rows};
 use crate::row::token::put_bytes;
 use crate::row::{Encoder, Output, arrow_error, is_added};

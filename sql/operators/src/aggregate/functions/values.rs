@@ -7,7 +7,7 @@ use super::bag::{self, Bag};
 use crate::aggregate::Aggregate;
 use crate::aggregate::bytes::{Bytes, BytesMut};
 use crate::aggregate::function::{Definition, Growth, Kept, Retraction};
-use crate::aggregate::paged::Pageable;
+use crate::aggregate::pageable::Pageable;
 use crate::row::token::NULL;
 
 pub const FUNCTIONS: &[Definition] = &[

@@ -10,8 +10,7 @@ use smallvec::SmallVec;
 use flott_schema::{Error, Result};
 
 use super::table::Pages;
-use crate::aggregate::bytes::{Bytes, BytesMut};
-use crate::aggregate::contract::{STATE_BYTES_MAX, too_large};
+use crate::aggregate::bytes::{Bytes, BytesMut, STATE_BYTES_MAX, too_large};
 
 const MARK: [u8; 8] = [0xff; 8];
 /// This bit of an id tells a state from its spare. The key group is below it, and a sequence number above.
@@ -66,6 +65,10 @@ impl Handle {
     pub fn group(self) -> u16 {
         self.id as u16
     }
+}
+
+pub fn is_handle(state: &[u8]) -> bool {
+    Handle::of(state).is_some()
 }
 
 pub struct Paged<'a> {

@@ -11,8 +11,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 
 use super::array::{Handle, Paged, SPARE, lost_page};
-use crate::aggregate::bytes::BytesMut;
-use crate::aggregate::contract::{Aggregate, STATE_BYTES_MAX};
+use crate::aggregate::bytes::{BytesMut, STATE_BYTES_MAX};
 use crate::row::token::{put_bytes, put_int, take_bytes, take_int};
 use crate::state::{Budget, Maxima, RecordTable};
 use crate::view::KeyGroup;
@@ -201,14 +200,14 @@ impl Pages {
         Ok(())
     }
 
-    /// Moves a state into pages if it is large enough. The place is as for [`Self::adopt`].
+    /// Moves a state into pages if it has a size for them, and is large enough. The place is as for [`Self::adopt`].
     #[inline]
-    pub fn fit(&self, state: &mut Vec<u8>, aggregate: &dyn Aggregate, place: (u16, &[u8])) -> Result<()> {
+    pub fn fit(&self, state: &mut Vec<u8>, page_bytes: Option<usize>, place: (u16, &[u8])) -> Result<()> {
         if state.len() <= UNPAGED_BYTES_MAX {
             return Ok(());
         }
         let bytes_max = self.0.borrow_mut().unpaged_bytes_max();
-        match aggregate.page_bytes().filter(|_| state.len() > bytes_max) {
+        match page_bytes.filter(|_| state.len() > bytes_max) {
             Some(page_bytes) => self.adopt(state, page_bytes, place).map(drop),
             None => Ok(()),
         }

@@ -52,11 +52,12 @@ impl States {
 
     /// Moves large states into pages, and counts the memory of the others.
     fn count(&mut self, rows: &Rows) -> Result<()> {
-        let (paging, mut moved) = (self.pages.as_ref().zip(self.aggregate.get()), Ok(()));
+        let (paging, mut moved) =
+            (self.pages.as_ref().zip(self.aggregate.get().and_then(|code| code.page_bytes())), Ok(()));
         rows.each(|_, group| {
             let state = &mut self.states[group];
-            if let Some(((pages, key_group), aggregate)) = paging.filter(|_| moved.is_ok()) {
-                moved = pages.fit(state, &**aggregate, (*key_group, &[]));
+            if let Some(((pages, key_group), page_bytes)) = paging.filter(|_| moved.is_ok()) {
+                moved = pages.fit(state, Some(page_bytes), (*key_group, &[]));
             }
             let bytes = state.capacity();
             self.heap_bytes =
