@@ -213,9 +213,9 @@ pub trait StateBackend {
         Ok(None)
     }
 
-    /// Writes rows outside a snapshot, so that the table may evict them. They can be fetched when this
-    /// returns, and supersede all earlier rows, including frozen ones still in flight. They are not part of
-    /// any snapshot whose barrier has already arrived.
+    /// Writes rows at any time, so that the table may evict them. They can be fetched when this
+    /// returns, and supersede all earlier rows, including frozen ones still in flight. They are part of
+    /// every snapshot for which the table is not frozen yet.
     fn write(&self, _table: TableId, _rows: Box<dyn FrozenRows>) -> Result<()> {
         Ok(())
     }
