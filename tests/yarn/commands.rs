@@ -1,7 +1,8 @@
 //! Clusters on a real YARN.
 
+use std::collections::BTreeSet;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,10 +10,10 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::server::{Hadoop, hadoop};
+use super::server::{Hadoop, clients, hadoop};
 use crate::elastic::load::{AUTOSCALER, set_rate};
 use crate::process::{Ended, Started, example_text, flott, flott_path, root, run};
-use crate::servers::hadoop::script;
+use crate::servers::hadoop::{restart_name_node, script, start};
 
 /// Timeout for any wait, long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(90);
@@ -28,13 +29,16 @@ struct User {
 }
 
 fn user() -> Option<User> {
-    static TURN: Mutex<()> = Mutex::new(());
-    let hadoop = hadoop()?;
-    let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    Some(User { hadoop, home: tempfile::tempdir().unwrap(), _turn: turn })
+    hadoop().map(User::of)
 }
 
 impl User {
+    fn of(hadoop: Hadoop) -> Self {
+        static TURN: Mutex<()> = Mutex::new(());
+        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        User { hadoop, home: tempfile::tempdir().unwrap(), _turn: turn }
+    }
+
     fn with_home(&self, mut command: Command) -> Command {
         command
             .env("HADOOP_CONF_DIR", &self.hadoop.folder)
@@ -88,10 +92,32 @@ impl User {
         let mut address = String::new();
         self.until("the next coordinator is not found", || {
             let found = run(&mut self.session(&["-d", "-id", id]));
+            assert!(!found.stderr.contains("has ended"), "{}", found.stderr);
             address = found.stdout.trim().to_string();
             found.code == Some(0) && address != former
         });
         address
+    }
+
+    /// Prints the end of the daemons' logs, and of those of the latest application's containers.
+    fn print_logs(&self) {
+        let entries = |folder: &Path| -> BTreeSet<PathBuf> {
+            std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+        };
+        let root = self.hadoop.folder.parent().unwrap();
+        let containers = entries(&root.join("logs")).last().map(|last| entries(last)).unwrap_or_default();
+        for file in entries(root).into_iter().chain(containers.iter().flat_map(|one| entries(one))) {
+            if file.extension().is_some_and(|ending| ending == "log" || ending == "out") {
+                let text = std::fs::read_to_string(&file).unwrap_or_default();
+                let is_daemon = file.parent() == Some(root);
+                let lines = Vec::from_iter(
+                    text.lines()
+                        .filter(|line| !is_daemon || line.contains(" WARN ") || line.contains("Error")),
+                );
+                eprintln!("{}:", file.strip_prefix(root).unwrap().display());
+                lines[lines.len().saturating_sub(5)..].iter().for_each(|line| eprintln!("  {line:.300}"));
+            }
+        }
     }
 
     fn wait_until_it_runs(&self, address: &str, job: &str) {
@@ -105,6 +131,9 @@ impl User {
 impl Drop for User {
     /// The application of a failed test would take the room of the later ones.
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.print_logs();
+        }
         let folder = |process| std::fs::read_link(format!("/proc/{process}/cwd")).ok();
         for folder in self.processes("coordinator").into_iter().filter_map(folder) {
             let name =
@@ -174,6 +203,25 @@ fn a_session_runs_jobs_replaces_what_is_lost_and_ends_when_it_is_killed() {
     user.until("something outlives the application", || {
         user.processes("worker").is_empty() && user.processes("coordinator").is_empty()
     });
+}
+
+#[test]
+fn a_coordinator_that_restarts_while_hdfs_is_away_waits_for_it() {
+    let Some(server) = flott_testing::or_skip(start(&[])) else { return };
+    let user = User::of(clients(&server));
+    let Ended { code, stdout, stderr } = run(&mut user.session(&[&["-d"], &SMALL[..]].concat()));
+    assert_eq!(code, Some(0), "{stderr}");
+    let [coordinator] = user.processes("coordinator")[..] else { panic!("there is one coordinator") };
+    let pid_file = server.folder.with_file_name("namenode.pid");
+    let name_node = || std::fs::read_to_string(&pid_file).unwrap();
+    let first = name_node();
+    std::thread::scope(|scope| {
+        scope.spawn(|| restart_name_node(&server, ""));
+        user.until("the NameNode does not restart", || name_node() != first);
+        kill(coordinator);
+    });
+    let address = user.next_address(&application(&stderr), stdout.trim());
+    run(&mut user.flott(&["cluster", "status", "-m", &address])).succeeded();
 }
 
 #[test]

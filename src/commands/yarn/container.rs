@@ -137,6 +137,11 @@ impl Container {
         Ok(all.overlaid_with(own))
     }
 
+    /// Whether YARN has started an application master before. `container_1700000000000_0001_02_000001` is of the second attempt.
+    pub fn is_restart(&self) -> bool {
+        self.id.rsplit('_').nth(1) != Some("01")
+    }
+
     /// The token of the application master.
     pub fn master_token(&self) -> Result<&Token> {
         self.credentials.token_of_kind("YARN_AM_RM_TOKEN").ok_or_else(|| {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flott_yarn::master::{Ended, Master, MasterOptions, Verdict};
 use tokio::sync::Notify;
@@ -16,13 +16,15 @@ use crate::internal::coordinator::launch::Launcher;
 use crate::internal::coordinator::rest::DIRECT_PATH;
 use crate::schema::config::{Configuration, options};
 use crate::schema::security::Token;
-use crate::{Error, Result};
+use crate::{Error, ErrorCode, Result};
 
 /// How long the ResourceManager may be unreachable before the coordinator exits; like Hadoop's
 /// `yarn.resourcemanager.connect.max-wait.ms`.
 const SILENCE_MAX: Duration = Duration::from_secs(15 * 60);
-/// Delay between attempts to publish the coordinator's address in HDFS.
-const ANNOUNCE_PAUSE: Duration = Duration::from_secs(2);
+/// How long a restarted coordinator waits for HDFS. By default, YARN gives it ten minutes to register.
+const OUTAGE_MAX: Duration = Duration::from_secs(9 * 60);
+/// Delay between attempts to read or publish the coordinator's address in HDFS.
+const HDFS_PAUSE: Duration = Duration::from_secs(2);
 
 /// The application master in this process.
 pub struct ApplicationMaster {
@@ -41,7 +43,9 @@ impl ApplicationMaster {
             container = container.id,
             "application master"
         );
-        drop_old_data(&container, configuration)?;
+        if container.is_restart() {
+            drop_old_data(&container, predecessor(&container)?, configuration)?;
+        }
         let (launcher, shared) = YarnLauncher::new(configuration)?;
         Ok(ApplicationMaster { container, shared, launcher: Some(launcher), cast: Arc::default() })
     }
@@ -101,7 +105,7 @@ impl ApplicationMaster {
         let announce = move || {
             while let Err(error) = meeting.announce(&endpoint) {
                 tracing::warn!(%error, "workers and clients cannot be told where this coordinator is");
-                std::thread::sleep(ANNOUNCE_PAUSE);
+                std::thread::sleep(HDFS_PAUSE);
             }
         };
         spawn("flott-announce", announce)?;
@@ -141,16 +145,34 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<()> {
     started.map(drop).map_err(|error| Error::io(format!("the thread {name}"), error))
 }
 
+/// Looks up where the last coordinator ran, and waits out an outage of HDFS. YARN would count an exit as the second
+/// failure in a row, and end the application.
+fn predecessor(container: &Container) -> Result<Option<CoordinatorEndpoint>> {
+    let (meeting, begun) = (container.meeting()?, Instant::now());
+    loop {
+        match meeting.find() {
+            Err(error) if error.code() == ErrorCode::StorageUnavailable && begun.elapsed() < OUTAGE_MAX => {
+                tracing::warn!(%error, "waiting for HDFS; the workers keep running");
+                std::thread::sleep(HDFS_PAUSE);
+            }
+            found => return found,
+        }
+    }
+}
+
 /// An earlier coordinator of this application may have left data on this host. The data is usable only if no
 /// coordinator on another host has led since.
-fn drop_old_data(container: &Container, configuration: &Configuration) -> Result<()> {
+fn drop_old_data(
+    container: &Container,
+    last: Option<CoordinatorEndpoint>,
+    configuration: &Configuration,
+) -> Result<()> {
     let Some(data) = configuration.get(&options::COORDINATOR_DATA_DIR)?.map(PathBuf::from) else {
         return Ok(());
     };
     if !data.exists() {
         return Ok(());
     }
-    let last = container.meeting()?.find()?;
     if last.is_some_and(|last| last.node == container.node) {
         tracing::info!("resuming the previous coordinator's jobs");
         return Ok(());
