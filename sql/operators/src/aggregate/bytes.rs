@@ -6,6 +6,9 @@ use flott_schema::{Error, Result};
 
 /// With its result, a state in one vector then fits a row of the backend.
 pub const STATE_BYTES_MAX: usize = if cfg!(test) { 8 << 20 } else { 512 << 20 };
+/// The offset of the first *cell*, far beyond all bytes. Only `size_at` and `set_size` reach a cell, which is 0 until it
+/// is set. Each is a row of its own, so a change in a random place neither reads nor writes a page.
+pub const CELLS: usize = 1 << 33;
 
 #[inline]
 pub fn check_size(state: &[u8]) -> Result<()> {
@@ -57,6 +60,16 @@ pub trait BytesMut: Bytes + Sized {
 
     /// Empty bytes of the same kind. There is only one spare, and of the two only one may be left with bytes.
     fn spare(&self) -> Self;
+
+    /// Provides [`CELLS`], if so many sizes are better kept there than in the bytes.
+    fn add_cells(&mut self, _count: usize) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Drops its bytes and its cells.
+    fn discard(mut self) -> Result<()> {
+        self.resize_to(0)
+    }
 
     #[inline(always)]
     fn set_size(&mut self, at: usize, size: usize) -> Result<()> {

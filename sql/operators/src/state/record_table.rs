@@ -8,6 +8,7 @@
 //! compacts.
 
 mod chunks;
+mod deletion;
 mod entry;
 mod eviction;
 mod stamps;
@@ -118,6 +119,8 @@ pub struct RecordTable {
     saved: [Maxima; 3],
     /// The first touch of the previous batch and the bytes of its large values, if those are spared.
     spared: Option<(u64, usize)>,
+    /// So much of its memory does not count against the budget.
+    allowance: usize,
 }
 
 impl RecordTable {
@@ -195,6 +198,10 @@ impl RecordTable {
     /// a hot key would be written and read for every batch.
     pub fn sparing_large_values(self) -> Self {
         RecordTable { spared: Some((0, 0)), ..self }
+    }
+
+    pub fn with_allowance(self, bytes: usize) -> Self {
+        RecordTable { allowance: bytes, ..self }
     }
 
     /// Memory in use at the last `begin`.

@@ -3,12 +3,14 @@
 //! A header and the buckets precede the entries. A bucket leads to a chain with the oldest entry of each value. That
 //! entry either counts the occurrences of its value, or starts a queue with one entry for each. A removed entry stays as
 //! a gap until gaps are half of the bag; neither the first nor the last entry is a gap. Offsets have 32 bits, and 0 is none.
+//!
+//! A bag that may outgrow memory has no buckets in its bytes. Its buckets are [cells](CELLS), one for each hash of 32 bits.
 
 use flott_schema::Result;
 
 use super::hash::xxh64;
 use super::words::{set_i64, set_size};
-use crate::aggregate::bytes::{Bytes, BytesMut, too_large};
+use crate::aggregate::bytes::{Bytes, BytesMut, CELLS, too_large};
 
 // The header.
 const FIRST: usize = 0;
@@ -63,13 +65,14 @@ fn last_entry(bag: &(impl Bytes + ?Sized)) -> Result<usize> {
 #[inline]
 fn link_of(bag: &impl Bytes, value: &[u8]) -> Result<(usize, usize)> {
     let bucket = match bag.size_at(BUCKETS)? {
-        1 => 0,
-        buckets => xxh64(value, 0) as usize & (buckets - 1),
+        0 => CELLS + xxh64(value, 0) as u32 as usize,
+        1 => HEADER,
+        buckets => HEADER + 4 * (xxh64(value, 0) as usize & (buckets - 1)),
     };
-    let mut link = HEADER + 4 * bucket;
+    let mut link = bucket;
     loop {
         match bag.size_at(link)? {
-            0 => return Ok((HEADER + 4 * bucket, 0)),
+            0 => return Ok((bucket, 0)),
             entry if *value_at(bag, entry)? == *value => return Ok((link, entry)),
             entry => link = entry + CHAIN,
         }
@@ -77,7 +80,11 @@ fn link_of(bag: &impl Bytes, value: &[u8]) -> Result<(usize, usize)> {
 }
 
 fn start(bag: &mut impl BytesMut, values: usize) -> Result<()> {
-    let buckets = if values <= UNHASHED_MAX { 1 } else { (2 * values).next_power_of_two() };
+    let buckets = match values {
+        ..=UNHASHED_MAX => 1,
+        _ if bag.add_cells(values)? => 0,
+        _ => (2 * values).next_power_of_two(),
+    };
     bag.resize_to(HEADER + 4 * buckets)?;
     bag.set_size(FIRST, HEADER + 4 * buckets)?;
     bag.set_size(BUCKETS, buckets)
@@ -128,7 +135,9 @@ impl Bag {
         }
         if bag.size() == 0 {
             start(bag, 1)?;
-        } else if bag.size_at(VALUES)? > bag.size_at(BUCKETS)?.max(UNHASHED_MAX) {
+        } else if let buckets @ 1.. = bag.size_at(BUCKETS)?
+            && bag.size_at(VALUES)? > buckets.max(UNHASHED_MAX)
+        {
             self.rebuild(bag)?;
         }
         self.insert(bag, value, count)
@@ -210,9 +219,9 @@ impl Bag {
     /// Closes the gaps, and fits the buckets to the values.
     #[cold]
     fn rebuild(self, bag: &mut impl BytesMut) -> Result<()> {
-        let mut old = std::mem::replace(bag, bag.spare());
+        let old = std::mem::replace(bag, bag.spare());
         start(bag, distinct(&old)?)?;
         self.each(&old, |value, count| self.insert(bag, &value, count).map(drop))?;
-        old.resize_to(0)
+        old.discard()
     }
 }

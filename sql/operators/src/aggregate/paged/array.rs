@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use flott_schema::{Error, Result};
 
 use super::table::Pages;
-use crate::aggregate::bytes::{Bytes, BytesMut, STATE_BYTES_MAX, too_large};
+use crate::aggregate::bytes::{Bytes, BytesMut, CELLS, STATE_BYTES_MAX, too_large};
 
 const MARK: [u8; 8] = [0xff; 8];
 /// This bit of an id tells a state from its spare. The key group is below it, and a sequence number above.
@@ -140,6 +140,15 @@ impl Bytes for Paged<'_> {
         let mut word = [0; N];
         self.read(at, &mut word).map(|()| word)
     }
+
+    #[inline]
+    fn size_at(&self, at: usize) -> Result<usize> {
+        let word = match at {
+            ..CELLS => self.word(at),
+            _ => self.pages.read(self.handle, at, |cell| Some(cell.try_into().unwrap_or_default())),
+        };
+        word.map(|word| u32::from_le_bytes(word) as usize)
+    }
 }
 
 impl BytesMut for Paged<'_> {
@@ -152,6 +161,19 @@ impl BytesMut for Paged<'_> {
             self.pages.write(self.handle, page, |page| {
                 page.get_mut(within).map(|to| to.copy_from_slice(&bytes[own]))
             })
+        })
+    }
+
+    #[inline]
+    fn set_size(&mut self, at: usize, size: usize) -> Result<()> {
+        let word = (size as u32).to_le_bytes();
+        if at < CELLS {
+            return self.set(at, &word);
+        }
+        self.pages.write(self.handle, at, |cell| {
+            cell.clear();
+            cell.extend_from_slice(if size == 0 { &[] } else { &word });
+            Some(())
         })
     }
 
@@ -185,5 +207,14 @@ impl BytesMut for Paged<'_> {
 
     fn spare(&self) -> Self {
         Paged { handle: Handle { id: self.handle.id ^ SPARE, size: 0, ..self.handle }, pages: self.pages }
+    }
+
+    fn add_cells(&mut self, count: usize) -> Result<bool> {
+        self.pages.add_cells(self.handle, count)
+    }
+
+    fn discard(mut self) -> Result<()> {
+        self.resize_to(0)?;
+        self.pages.delete_cells(self.handle)
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! The format is frozen. A page's key is its state's id and its number. Pages have no time to live, since a group keeps
 //! all its values while it lives. Each key group lists its states instead, each as its id and its group's key. That row
-//! has the key group as its id, and the number 0.
+//! has the key group as its id, and the number 0. A cell has its offset as its number, and the number before the first
+//! cell marks a state that has cells.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -11,7 +12,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 
 use super::array::{Handle, Paged, SPARE, lost_page};
-use crate::aggregate::bytes::{BytesMut, STATE_BYTES_MAX};
+use crate::aggregate::bytes::{BytesMut, CELLS, STATE_BYTES_MAX};
 use crate::row::token::{put_bytes, put_int, take_bytes, take_int};
 use crate::state::{Budget, Maxima, RecordTable};
 use crate::view::KeyGroup;
@@ -21,9 +22,15 @@ const NAME: &str = "paged-states";
 const UNPAGED_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
 /// The pages that are touched before the table may evict again.
 const PINNED_BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 2 << 20 };
+/// Pages may exceed the budget by this. The buffers that spilling needs take about as much.
+const ALLOWANCE: usize = if cfg!(test) { 0 } else { 16 << 20 };
+const HAS_CELLS: usize = CELLS - 1;
+/// A state gets cells from `budget / 512` values on, when it fills about a sixteenth of the budget. Smaller states have
+/// none, since cells take more memory, and deleting them visits the whole table.
+const BUDGET_BYTES_A_CELL: usize = 512;
 const RECENT: usize = if cfg!(test) { 4 } else { 512 };
 /// An id, a page and its slot. No page has a negative id.
-type Recent = (i64, u32, u32);
+type Recent = (i64, usize, u32);
 const NO_PAGE: Recent = (-1, 0, 0);
 
 #[derive(Clone)]
@@ -62,7 +69,7 @@ fn put_listed((id, key): (i64, &[u8]), list: &mut Vec<u8>) {
 impl Table {
     fn open(&mut self) -> Result<()> {
         let Some(budget) = self.budget.take() else { return Ok(()) };
-        self.rows = RecordTable::open(&self.ctx, NAME, &budget)?;
+        self.rows = RecordTable::open(&self.ctx, NAME, &budget)?.with_allowance(ALLOWANCE);
         self.saved = Maxima::open(&self.ctx, format!("{NAME}.last"), &mut self.sequence)?;
         Ok(())
     }
@@ -97,11 +104,11 @@ impl Table {
     fn slot(&mut self, handle: Handle, page: usize) -> Result<u32> {
         let place = ((handle.id as usize).wrapping_mul(0x9e37_79b9) >> 24).wrapping_add(page) % RECENT;
         let (id, number, slot) = self.recent[place];
-        if (id, number) == (handle.id, page as u32) {
+        if (id, number) == (handle.id, page) {
             return Ok(slot);
         }
         let slot = self.touch(handle.id, page, handle.page_bytes())?;
-        self.recent[place] = (handle.id, page as u32, slot);
+        self.recent[place] = (handle.id, page, slot);
         self.rows.fetch().map(|()| slot)
     }
 
@@ -121,7 +128,19 @@ impl Table {
             }
             *self.rows.value_mut(slot) = Vec::new();
         }
-        Ok(())
+        self.delete_cells(id)
+    }
+
+    fn delete_cells(&mut self, id: i64) -> Result<()> {
+        let slot = self.row(id, HAS_CELLS)?;
+        if self.rows.get(slot).2.is_empty() {
+            return Ok(());
+        }
+        let [mut first, mut end] = [Vec::new(), Vec::new()];
+        put_key(id, HAS_CELLS, &mut first);
+        put_key(id, 2 * CELLS, &mut end);
+        self.recent.fill(NO_PAGE);
+        self.rows.delete_range(id as u16, first..end)
     }
 
     /// Deletes the states of a key group that are not `kept`, which gets the id and the key of each.
@@ -200,6 +219,21 @@ impl Pages {
         Ok(())
     }
 
+    pub(super) fn add_cells(&self, handle: Handle, count: usize) -> Result<bool> {
+        let table = &mut *self.0.borrow_mut();
+        let budget_bytes = table.ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes());
+        if count < budget_bytes.saturating_add(ALLOWANCE) / BUDGET_BYTES_A_CELL {
+            return Ok(false);
+        }
+        let slot = table.touch(handle.id, HAS_CELLS, 0)?;
+        table.rows.cleared(slot).push(1);
+        Ok(true)
+    }
+
+    pub(super) fn delete_cells(&self, handle: Handle) -> Result<()> {
+        self.0.borrow_mut().delete_cells(handle.id)
+    }
+
     /// Moves a state into pages if it has a size for them, and is large enough. The place is as for [`Self::adopt`].
     #[inline]
     pub fn fit(&self, state: &mut Vec<u8>, page_bytes: Option<usize>, place: (u16, &[u8])) -> Result<()> {
@@ -269,7 +303,7 @@ impl Pages {
     }
 }
 
-/// The bytes of a state in a snapshot, which may be a handle.
+/// The bytes of a state in a snapshot, which may be a handle. They lack its cells, which no result reads.
 pub fn stored_state(group: &KeyGroup<'_>, state: Vec<u8>) -> Result<Vec<u8>> {
     let Some(handle) = Handle::of(&state) else { return Ok(state) };
     let (mut all, mut key) = (Vec::new(), Vec::new());

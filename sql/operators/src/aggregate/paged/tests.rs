@@ -5,23 +5,29 @@ use std::rc::Rc;
 
 use flott_dataflow::context::{OperatorContext, Settings, TaskContext};
 use flott_dataflow::element::{MAX_WATERMARK, Signal};
-use flott_dataflow::harness::memory::MemoryState;
+use flott_dataflow::harness::memory::{MemoryKind, MemoryState};
 use flott_dataflow::snapshot::Snapshots;
 use flott_types::Type;
 
 use super::Pages;
 use super::array::Paged;
 use crate::aggregate::bytes::{Bytes, BytesMut};
+use crate::aggregate::functions::open;
 use crate::aggregate::{Call, Function, Group};
 use crate::rank::driver::{Driver, KINDS, NO_MEMORY, Random};
+use crate::row::token::put_int;
 use crate::state::{Budget, Emit};
 
 const PAGE_BYTES: usize = 1024;
 
 /// They evict all that they may.
 pub fn pages() -> Pages {
+    pages_in(MemoryState::new(NO_MEMORY, 0, 1, 128))
+}
+
+fn pages_in(state: Rc<MemoryState>) -> Pages {
     let mut task = TaskContext::new("test", "tested", 0, 1, 128, Settings::default());
-    task.snapshots = Snapshots::new(MemoryState::new(NO_MEMORY, 0, 1, 128), false);
+    task.snapshots = Snapshots::new(state, false);
     Pages::new(&OperatorContext::new(Rc::new(task), "tested", "tested"), &Budget::default())
 }
 
@@ -72,6 +78,12 @@ fn rows(kind: &str, key: usize, values: std::ops::Range<usize>) -> Vec<String> {
     values.map(|value| format!("{kind} {key} {value}")).collect()
 }
 
+/// The group grows in its pages, so that it gets cells if memory is short.
+fn fill(driver: &mut Driver, key: usize) {
+    driver.push(&rows("+I", key, 0..50));
+    driver.push(&rows("+I", key, 50..500));
+}
+
 fn stored(driver: &mut Driver) -> BTreeMap<(String, Vec<u8>), Vec<u8>> {
     let tables = driver.snapshot().operators.into_values().flat_map(|operator| operator.tables);
     let rows = tables.flat_map(|(name, table)| {
@@ -96,7 +108,7 @@ fn a_checkpoint_of_a_large_group_writes_what_has_changed() {
 fn a_group_that_ends_leaves_no_page() {
     for (kind, emit) in KINDS.into_iter().flat_map(|kind| [(kind, CHANGES), (kind, Emit::AtEnd)]) {
         let mut driver = Driver::new(last_value(emit), kind, 0);
-        (1..4).for_each(|key| _ = driver.push(&rows("+I", key, 0..500)));
+        (1..4).for_each(|key| fill(&mut driver, key));
         driver.restore(0);
         driver.push(&rows("-D", 1, 0..500));
         // These match nothing, but they end the group.
@@ -115,7 +127,7 @@ fn a_group_that_ends_leaves_no_page() {
 fn pages_live_as_long_as_their_group() {
     for (kind, later_ttl_ms) in KINDS.into_iter().flat_map(|kind| [(kind, 0), (kind, 10)]) {
         let mut driver = Driver::new(last_value(CHANGES), kind, 100);
-        (1..4).for_each(|key| _ = driver.push(&rows("+I", key, 0..500)));
+        (1..4).for_each(|key| fill(&mut driver, key));
         let full = driver.stored_bytes();
         for _ in 0..9 {
             driver.wait(60);
@@ -132,6 +144,22 @@ fn pages_live_as_long_as_their_group() {
 }
 
 #[test]
+fn past_the_budget_a_new_value_reads_no_page_of_older_ones() {
+    let state = MemoryState::new(MemoryKind::Fetching { budget_bytes: 200_000 }, 0, 1, 128);
+    let pages = pages_in(state.clone());
+    let (aggregate, mut bag) =
+        (open(&last_value(CHANGES).calls[0], true).unwrap().with_pages(&pages).unwrap(), Vec::new());
+    for number in 0..20_000 {
+        let mut value = Vec::new();
+        put_int(number, &mut value);
+        aggregate.add(&mut bag, &value).unwrap();
+        pages.fit(&mut bag, aggregate.page_bytes(), (0, &[])).unwrap();
+    }
+    let (fetched, _) = state.fetched_and_written();
+    assert!(fetched < 2_000, "{fetched}");
+}
+
+#[test]
 fn an_idle_task_drops_the_pages_of_expired_groups() {
     let mut driver = Driver::new(last_value(CHANGES), KINDS[0], 100);
     driver.push(&rows("+I", 1, 0..500));
@@ -141,12 +169,20 @@ fn an_idle_task_drops_the_pages_of_expired_groups() {
 
 #[test]
 fn the_format_is_frozen() {
-    let mut driver = Driver::new(last_value(CHANGES), KINDS[0], 0);
-    driver.push(&rows("+I", 1, 0..100));
+    // Without memory, a bag that grows in its pages gets cells.
+    let cases =
+        [(KINDS[0], 100, include_str!("frozen.txt")), (NO_MEMORY, 20, include_str!("frozen_cells.txt"))];
+    for (kind, batch_rows, frozen) in cases {
+        let mut driver = Driver::new(last_value(CHANGES), kind, 0);
+        rows("+I", 1, 0..100).chunks(batch_rows).for_each(|batch| _ = driver.push(batch));
+        assert_eq!(as_text(&mut driver), frozen);
+    }
+}
+
+fn as_text(driver: &mut Driver) -> String {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let line = |((table, key), value): ((String, Vec<u8>), Vec<u8>)| {
         format!("{table} {} {}\n", hex(&key), hex(&value))
     };
-    let lines: String = stored(&mut driver).into_iter().map(line).collect();
-    assert_eq!(lines, include_str!("frozen.txt"));
+    stored(driver).into_iter().map(line).collect()
 }

@@ -25,7 +25,7 @@ impl RecordTable {
     /// Evicts until the operator's tables fit what the pool allows them.
     pub(super) fn fit(&mut self, state: &dyn StateBackend, table: TableId) -> Result<()> {
         loop {
-            let own = self.bytes().saturating_sub(self.spared.map_or(0, |(_, bytes)| bytes));
+            let own = self.bytes().saturating_sub(self.allowance + self.spared.map_or(0, |(_, bytes)| bytes));
             let total = self.budget.record(if self.entries.len() > 0 { own } else { 0 });
             let allowed = state.hold_bytes(total + total / (FILTER_SHARE - 1));
             let floor = match self.budget.new_floor() {
