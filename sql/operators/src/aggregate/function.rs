@@ -61,6 +61,8 @@ pub struct Definition {
     pub empty: Empty,
     /// Whether the result may show the order of the rows, by more than its rounding.
     pub is_ordered: bool,
+    /// Whether it fails for a second row, even one that is retracted later.
+    pub takes_one_row: bool,
     pub growth: Growth,
     /// Its code for inserts.
     pub open: Open,
@@ -121,6 +123,7 @@ impl Definition {
             result,
             empty: Empty::Null,
             is_ordered: false,
+            takes_one_row: false,
             growth: Growth::Never,
             open,
             distinct: None,

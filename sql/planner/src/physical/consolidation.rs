@@ -86,7 +86,7 @@ impl Plan {
                 Step::Stateful { spec: Operator::FirstWins(_), .. } => Deferral::Never,
                 Step::Stateful { spec: Operator::Group { spec, .. }, .. } => {
                     let minds =
-                        |call: &Call| call.function.is_ordered() || call.function.name() == "SINGLE_VALUE";
+                        |call: &Call| call.function.is_ordered() || call.function.definition().takes_one_row;
                     if spec.calls.iter().any(minds) { Deferral::Never } else { Deferral::Always }
                 }
                 _ => Deferral::Always,
@@ -133,5 +133,28 @@ impl Plan {
         rows.transform("Consolidate", move |ctx| Ok(Consolidating::new(ctx, key.iter().copied().collect())))
             .uid(&format!("{}/consolidate", self.uids[at]))
             .inserted()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rules::testing::with_planner;
+
+    #[test]
+    fn a_join_does_not_defer_what_a_later_step_needs_at_once() {
+        for (select, expected) in [
+            ("MAX(a3 + total)", Deferral::Always),
+            ("MAX(a3 / total)", Deferral::WithCheckpoints),
+            ("LAST_VALUE(a3 + total)", Deferral::Never),
+            ("SINGLE_VALUE(a3 + total)", Deferral::Never),
+        ] {
+            let query = format!(
+                "SELECT {select} FROM a JOIN (SELECT b2, SUM(b3) total FROM b GROUP BY b2) ON a2 = b2 GROUP BY a1"
+            );
+            let plan = with_planner(&query, false, |planner, query| planner.query(query).unwrap());
+            let join = plan.nodes.iter().position(|(node, _)| node.kind == "Join").unwrap();
+            assert_eq!(plan.deferrals()[join], expected, "{select}");
+        }
     }
 }

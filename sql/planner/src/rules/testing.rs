@@ -79,7 +79,7 @@ impl Catalog for Vec<TableDefinition> {
     }
 }
 
-fn bound(query: &str, is_batch: bool) -> Rel {
+pub fn with_planner<T>(query: &str, is_batch: bool, work: impl FnOnce(&Planner<'_>, &ast::Query) -> T) -> T {
     let create = |(t, size): (&str, &str)| {
         format!(
             "CREATE TABLE {t} ({t}1 INT, {t}2 INT, {t}3 INT, {t}t TIMESTAMP(3), WATERMARK FOR {t}t AS {t}t)
@@ -99,7 +99,13 @@ fn bound(query: &str, is_batch: bool) -> Rel {
     let settings = PlannerSettings { is_batch, ..PlannerSettings::default() };
     let connectors: [Arc<dyn TableConnector>; 1] = [Arc::new(Connector { is_bounded: is_batch })];
     let planner = Planner { catalog: &tables, connectors: &connectors, settings: &settings };
-    super::decorrelation::remove(Binder::new(&planner).result(&found.unwrap()).unwrap(), &settings).unwrap()
+    work(&planner, &found.unwrap())
+}
+
+fn bound(query: &str, is_batch: bool) -> Rel {
+    with_planner(query, is_batch, |planner, query| {
+        super::decorrelation::remove(Binder::new(planner).result(query).unwrap(), planner.settings).unwrap()
+    })
 }
 
 pub fn batch(query: &str) -> Rel {

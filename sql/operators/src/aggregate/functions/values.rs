@@ -24,6 +24,7 @@ pub const FUNCTIONS: &[Definition] = &[
         ..Definition::new("LastValue", &["LAST_VALUE"], same, |_| Ok(Box::new(One(Which::Last))))
     },
     Definition {
+        takes_one_row: true,
         growth: Growth::WithRetractions,
         retraction: Retraction::By(|_| Ok(Box::new(Ends(Which::Single)))),
         ..Definition::new("SingleValue", &["SINGLE_VALUE"], same, |_| Ok(Box::new(One(Which::Single))))
