@@ -138,6 +138,10 @@ pub struct Revision(u32);
 impl Revision {
     /// A dynamic filter also compares with the first row of a key, and gives that row's keys.
     pub(crate) const FILTERS_BY_FIRST_ROWS: Revision = Revision(1);
+    /// A subquery runs only for the rows that pass a `LIMIT` within its outer table.
+    pub(crate) const LIMITS_DOMAINS: Revision = Revision(2);
+    /// Each step of a funnel joins only the first rows of the step before.
+    pub(crate) const LIMITS_STEPS: Revision = Revision(3);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -147,7 +151,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::FILTERS_BY_FIRST_ROWS
+        Revision::LIMITS_STEPS
     }
 }
 

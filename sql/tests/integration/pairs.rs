@@ -34,7 +34,7 @@ fn tables(folder: &Path) -> String {
     [("t", 5), ("u", 6)].map(table).concat()
 }
 
-fn rows(way: &Way, settings: &str, query: &str) -> Result<Vec<String>, String> {
+pub fn rows(way: &Way, settings: &str, query: &str) -> Result<Vec<String>, String> {
     let folder = tempfile::tempdir().unwrap();
     way.table(&format!("{settings}{}", tables(folder.path())), query)
 }
@@ -252,6 +252,53 @@ fn a_rank_or_a_funnel_joins_only_the_first_partners() {
     queries.push("SELECT * FROM (SELECT a.id, b.x, ROW_NUMBER() OVER (PARTITION BY a.id ORDER BY b.ts, b.id) AS n FROM t a JOIN u b ON a.k = b.k) WHERE n = 1".into());
     queries.push("SELECT a.id FROM t a JOIN u b ON a.k = b.k ORDER BY a.id LIMIT 20".into());
     check(&queries, "Rank(key=[k]", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+}
+
+#[test]
+fn each_step_of_a_funnel_joins_only_the_first_rows_of_the_one_before() {
+    let funnel = |[first, second]: [&str; 2], later: &str, select: &str| {
+        format!("SELECT {select} FROM t a {first} u b ON a.k = b.k AND b.x > a.x {second} t c ON {later}")
+    };
+    let (later, counts) =
+        ("c.k = b.k AND c.ts > b.ts", "COUNT(DISTINCT a.k), COUNT(DISTINCT b.k), COUNT(DISTINCT c.k)");
+    let four = funnel(["LEFT JOIN"; 2], later, &format!("{counts}, MAX(d.k)"));
+    let four = format!("{four} LEFT JOIN u d ON d.k = c.k AND d.x > c.x + 14");
+    check(&[&four], "Rank(key=[k', k]", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    // Most of these tell padded rows apart in some way.
+    let selects = [
+        "a.k, MAX(b.ts), MIN(c.x), COUNT(DISTINCT c.k)",
+        "a.k, COUNT(DISTINCT COALESCE(b.k, 99)), COUNT(DISTINCT c.k)",
+        "a.k, COUNT(DISTINCT b.k), COUNT(DISTINCT COALESCE(c.k, 99))",
+        "a.k, MAX(a.k) FILTER (WHERE c.k IS NULL), MIN(b.k)",
+    ];
+    let conditions = [
+        later,
+        "c.k = a.k AND c.x > b.x",
+        "c.k = a.k AND c.x < COALESCE(b.x, -5)",
+        "c.k IS NOT DISTINCT FROM b.k AND c.x > 7",
+    ];
+    let mut queries = Vec::new();
+    for joins in JOINS.iter().flat_map(|first| JOINS.map(|second| [*first, second])) {
+        for (select, condition) in
+            selects.iter().flat_map(|select| conditions.map(|condition| (select, condition)))
+        {
+            queries.push(funnel(joins, condition, select) + " GROUP BY a.k");
+        }
+    }
+    // The factor is odd, so 256 seeds give each query once.
+    check_all("funnels", &seeds(60), |seed| {
+        let ways: &[&Way] = if seed % 3 == 0 { &[&BATCH, &FOUR_TASKS] } else { &[&BATCH] };
+        same_as_without_rules(&queries[*seed as usize * 37 % queries.len()], ways)
+    });
+}
+
+#[test]
+fn a_subquery_runs_only_for_the_rows_within_a_limit() {
+    let query = "SELECT id, (SELECT SUM(ABS(b.x - a.x)) FROM u b) FROM (SELECT * FROM t ORDER BY ts DESC, id LIMIT 3) a";
+    let joined = "SELECT a.id, SUM(ABS(b.x - a.x)) FROM (SELECT * FROM t ORDER BY ts DESC, id LIMIT 3) a, u b GROUP BY a.id";
+    let wanted = rows(&BATCH, "", joined).unwrap();
+    check(&[query], "Reuse (shared)", &[&BATCH, &STREAMING]);
+    in_each_way(query, &[&BATCH, &FOUR_TASKS], &|way| same_rows(&wanted, &rows(way, "", query)?)).unwrap();
 }
 
 #[test]

@@ -3,14 +3,15 @@
 //! - A rank with a limit of `n` needs `n` partners of a row, if it orders them without looking at that row.
 //! - Distinct aggregates that read only the key of a partner need one. Under an inequality it is the one that passes
 //!   if any does, as in a funnel: `COUNT(DISTINCT b.visitor) .. ON a.visitor = b.visitor AND b.ts > a.ts`.
+//! - In a funnel of more steps, each join is such a reader of the join below it.
 
 use flott_expr::Expr;
 
 use super::properties::{is_by_window, join_below, keeps_all, may_multiply, replace_join_below};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, columns, inequalities, is_plain_key, widened_column};
+use crate::exprs::{ExprExt, columns, inequalities, is_plain_key, rejects_nulls, widened_column};
 use crate::logical::{Aggregate, Joining, Op, Order, Rel, Role, of_one_side};
-use crate::settings::PlannerSettings;
+use crate::settings::{PlannerSettings, Revision};
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
 
@@ -21,52 +22,149 @@ const LIMIT_MAX: usize = 100;
 struct Reader {
     /// Pairs that differ here cannot stand for each other.
     distinct: Vec<Expr>,
+    /// The same, except that a pair with NULL in such a column adds nothing to one with a value, as for `COUNT`.
+    counted: Vec<Expr>,
     /// Only a rank has one.
     order: Option<Vec<Order>>,
     limit: usize,
     has_calls: bool,
+    /// Whether the rules for chains of joins apply: not for a rank, nor in plans of an earlier revision.
+    follows_steps: bool,
+}
+
+/// Where the values of a column come from. Columns that a join equates have the same origin.
+fn origin(rel: &Rel, at: usize) -> (*const Rel, usize) {
+    let column = |expr| widened_column(expr).and_then(Expr::as_column);
+    match &rel.op {
+        Op::Calc { project, .. } if let Some(below) = column(&project[at]) => origin(&rel.inputs[0], below),
+        Op::Join { on, .. } => {
+            let Some(right) = at.checked_sub(rel.inputs[0].width()) else {
+                return origin(&rel.inputs[0], at);
+            };
+            let keys = Joining::of(&rel.inputs, on).keys;
+            let equated = keys.iter().find(|key| column(&key.sides[1]) == Some(right));
+            match equated.and_then(|key| column(&key.sides[0])) {
+                Some(left) => origin(&rel.inputs[0], left),
+                None => origin(&rel.inputs[1], right),
+            }
+        }
+        _ => (rel, at),
+    }
+}
+
+/// The columns of one input of a join that these expressions read.
+fn columns_of<'a>(join: &Rel, side: usize, exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<usize> {
+    let width = join.inputs[0].width();
+    let own = columns(exprs).into_iter().filter(|at| usize::from(*at >= width) == side);
+    own.map(|at| at - side * width).collect()
 }
 
 impl Reader {
-    fn of(rel: &Rel) -> Option<Self> {
+    fn of(rel: &Rel, settings: &PlannerSettings) -> Option<Self> {
         match &rel.op {
             Op::Rank { partition, order, limit: Some(limit @ 1..=LIMIT_MAX) } => Some(Reader {
-                distinct: partition.clone(),
                 order: Some(order.clone()),
                 limit: *limit,
-                has_calls: false,
+                follows_steps: false,
+                ..Reader::of_set(partition.clone(), Vec::new())
             }),
             Op::Group { keys, calls } => {
                 let is_fit = |call: &Aggregate| call.ignores_copies() && call.function.is_basic();
-                let read = calls.iter().flat_map(Aggregate::exprs);
-                let distinct = read.chain(keys).cloned().collect();
-                calls.iter().all(is_fit).then_some(Reader {
-                    distinct,
-                    order: None,
-                    limit: 1,
+                let distinct =
+                    calls.iter().filter_map(|call| call.filter.as_ref()).chain(keys).cloned().collect();
+                calls.iter().all(is_fit).then(|| Reader {
                     has_calls: !calls.is_empty(),
+                    follows_steps: settings.revision >= Revision::LIMITS_STEPS,
+                    ..Reader::of_set(
+                        distinct,
+                        calls.iter().filter_map(|call| call.argument.clone()).collect(),
+                    )
                 })
             }
             _ => None,
         }
     }
 
+    /// A reader that ignores copies.
+    fn of_set(distinct: Vec<Expr>, counted: Vec<Expr>) -> Self {
+        Reader { distinct, counted, order: None, limit: 1, has_calls: false, follows_steps: true }
+    }
+
+    /// What it needs even where that is NULL.
+    fn exact(&self) -> impl Iterator<Item = &Expr> {
+        self.distinct.iter().chain(self.counted.iter().filter(|expr| expr.as_column().is_none()))
+    }
+
+    /// Whether a padded row of this input adds nothing to the pair of an equal row.
+    fn ignores_padded(&self, join: &Rel, side: usize) -> bool {
+        self.follows_steps && columns_of(join, 1 - side, self.exact()).is_empty()
+    }
+
+    /// What a join and this reader together do with an input that the join does not pad.
+    fn of_input(&self, join: &Rel, side: usize) -> Option<Self> {
+        let Op::Join { outer, on } = &join.op else { return None };
+        (self.follows_steps && !outer[1 - side]).then_some(())?;
+        let (input, start) = (&join.inputs[side], side * join.inputs[0].width());
+        let ignores_unmatched = !outer[side] || self.ignores_padded(join, side);
+        let is_needed_as_null = |at: &usize| {
+            !ignores_unmatched || !on.iter().any(|one| rejects_nulls(one, &|column| column == start + at))
+        };
+        let compared = columns_of(join, side, on).into_iter().filter(is_needed_as_null);
+        let distinct = columns_of(join, side, self.exact()).into_iter().chain(compared);
+        let counted = columns_of(join, side, self.counted.iter().chain(on)).into_iter();
+        let column = |at| input.column(at);
+        Some(Reader::of_set(distinct.map(column).collect(), counted.map(column).collect()))
+    }
+
+    /// Rows that serve this reader as well, if a join among them can make fewer pairs.
+    fn reduced(&self, rel: &Rel) -> Option<Rel> {
+        let (outer, on) = match &rel.op {
+            Op::Calc { filter, project } if filter.iter().chain(project).all(Expr::is_deterministic) => {
+                let inline = |exprs: &[Expr]| -> Option<Vec<Expr>> {
+                    exprs.iter().map(|expr| expr.can_inline(project).then(|| expr.inline(project))).collect()
+                };
+                let below = Reader::of_set(
+                    [inline(&self.distinct)?, filter.clone()].concat(),
+                    inline(&self.counted)?,
+                );
+                let input = below.reduced(&rel.inputs[0])?;
+                return Some(Rel::over(rel.op.clone(), vec![input], rel.fields.clone()).at(rel.span));
+            }
+            Op::Join { outer, on } if rel.is_regular_join() && rel.ttl_ms == [None; 2] => (outer, on),
+            _ => return None,
+        };
+        on.iter().all(Expr::is_deterministic).then_some(())?;
+        let with_input = |join: &Rel, (side, rows): (usize, Rel)| {
+            let (mut inputs, mut ttl_ms) = ([join.inputs[0].clone(), join.inputs[1].clone()], join.ttl_ms);
+            (inputs[side], ttl_ms[side]) = (rows, lifetime(rel));
+            Rel { ttl_ms, ..Rel::regular_join(inputs, *outer, on.clone()).at(rel.span) }
+        };
+        let step =
+            (0..2).find_map(|side| Some((side, self.of_input(rel, side)?.reduced(&rel.inputs[side])?)));
+        let rebuilt = step.map(|input| with_input(rel, input));
+        let join = rebuilt.as_ref().unwrap_or(rel);
+        let limited = [1, 0].into_iter().find_map(|side| Some((side, self.limited(join, side)?)));
+        limited.filter(|_| may_multiply(&rel.inputs, on)).map(|input| with_input(join, input)).or(rebuilt)
+    }
+
     /// The first rows of each key of an input.
     fn limited(&self, join: &Rel, side: usize) -> Option<Rel> {
         let Op::Join { outer, on } = &join.op else { return None };
         let (input, width) = (&join.inputs[side], join.inputs[0].width());
-        let own_columns = |exprs: &[Expr]| {
-            let own = columns(exprs).into_iter().filter(|at| usize::from(*at >= width) == side);
-            Vec::from_iter(own.map(|at| at - side * width))
-        };
         let own = |expr: &Expr| of_one_side(expr, width).filter(|it| it.0 == side).map(|it| it.1);
-        let reads_own = |expr: &Expr| !own_columns(std::slice::from_ref(expr)).is_empty();
+        let reads_own = |expr: &Expr| !columns_of(join, side, [expr]).is_empty();
         let Joining { keys, mut rest, .. } = Joining::of(&join.inputs, on);
-        let keys = Vec::from_iter(keys.iter().map(|key| key.sides[side].clone()));
-        let is_key =
-            |at: &usize| keys.iter().any(|key| widened_column(key).and_then(Expr::as_column) == Some(*at));
-        own_columns(&self.distinct).iter().all(is_key).then_some(())?;
+        let mut keys = Vec::from_iter(keys.iter().map(|key| key.sides[side].clone()));
+        let key_columns = Vec::from_iter(keys.iter().filter_map(|key| widened_column(key)?.as_column()));
         rest.retain(reads_own);
+        for at in columns_of(join, side, self.distinct.iter().chain(&self.counted)) {
+            if !key_columns.contains(&at) {
+                // The key of an earlier step splits the rows of a key no further, unless one of the two is NULL.
+                let is_equated = key_columns.iter().any(|key| origin(input, *key) == origin(input, at));
+                (self.follows_steps && is_equated && !rest.is_empty()).then_some(())?;
+                keys.push(input.column(at));
+            }
+        }
         let order = match (&self.order, &rest[..]) {
             (Some(order), []) => {
                 let key = |key: &Order| Some(Order { expr: own(&key.expr)?, ..*key });
@@ -75,7 +173,7 @@ impl Reader {
             // Otherwise `aggregate_pushdown` groups such an input.
             (None, []) if self.has_calls && !join.is_batch => Vec::new(),
             // A row that fails would have been padded.
-            (None, [only]) if !outer[side] => {
+            (None, [only]) if !outer[side] || self.ignores_padded(join, side) => {
                 let [(small, large, _)] = inequalities(only)[..] else { return None };
                 let descending = reads_own(large);
                 let (expr, other) = if descending { (own(large)?, small) } else { (own(small)?, large) };
@@ -95,7 +193,8 @@ impl Reader {
     }
 }
 
-/// As distinct keys do, the first rows outlast a time to live that is set at a restore. They come only once.
+/// As distinct keys do, the first rows outlast a time to live that is set at a restore. They come only once, and so
+/// do their pairs.
 fn lifetime(join: &Rel) -> Option<i64> {
     (!join.is_batch).then_some(0)
 }
@@ -104,16 +203,11 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     (settings.uses_batch_operators()
         || rel.updates && keeps_all(rel, settings) && settings.reduces_streams())
     .then_some(())?;
-    let mut reader = Reader::of(rel)?;
+    let mut reader = Reader::of(rel, settings)?;
     let order = reader.order.iter_mut().flatten().map(|key| &mut key.expr);
-    let join = join_below(rel, &mut Vec::from_iter(reader.distinct.iter_mut().chain(order)))?;
-    let Op::Join { outer, on } = &join.op else { return None };
-    let (side, limited) = [1, 0].into_iter().find_map(|side| Some((side, reader.limited(join, side)?)))?;
-    (join.ttl_ms == [None; 2] && may_multiply(&join.inputs, on)).then_some(())?;
-    let mut inputs = [join.inputs[0].clone(), join.inputs[1].clone()];
-    inputs[side] = limited;
-    let mut joined = Rel::regular_join(inputs, *outer, on.clone()).at(join.span);
-    joined.ttl_ms[side] = lifetime(join);
+    let exprs = reader.distinct.iter_mut().chain(&mut reader.counted).chain(order);
+    let join = join_below(rel, &mut Vec::from_iter(exprs))?;
+    let joined = reader.reduced(join)?;
     replace_join_below(rel, joined);
     Some(())
 }
@@ -121,7 +215,22 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::PlannerSettings;
+    use crate::logical::{Op, Rel};
     use crate::rules::testing::{batch, check, stream};
+
+    #[test]
+    fn every_join_above_the_first_rows_keeps_them_beyond_a_later_time_to_live() {
+        fn lifetimes(rel: &Rel) -> Vec<[Option<i64>; 2]> {
+            let own = matches!(rel.op, Op::Join { .. }).then_some(rel.ttl_ms);
+            own.into_iter().chain(rel.inputs.iter().flat_map(lifetimes)).collect()
+        }
+        let mut rel = stream(
+            "SELECT e3, MAX(dt) FROM a LEFT JOIN d ON a2 = d2 AND a3 < d3 JOIN e ON e2 = a2 GROUP BY e3",
+        );
+        RULE.apply("", &mut rel, &PlannerSettings::default());
+        assert_eq!(lifetimes(&rel), [[Some(0), None]; 2]);
+    }
 
     #[test]
     fn partners_stay_if_the_reader_can_tell_them_apart() {
@@ -136,7 +245,10 @@ mod tests {
             ranked("PARTITION BY a1 ORDER BY dt", "AND a3 < d3"),
             "SELECT COUNT(DISTINCT a3), COUNT(DISTINCT d1) FROM a JOIN d ON a2 = d2 AND a3 < d3".into(),
             "SELECT COUNT(DISTINCT d2), COUNT(*) FROM a JOIN d ON a2 = d2 AND a3 < d3".into(),
-            "SELECT COUNT(DISTINCT d2) FROM a FULL JOIN d ON a2 = d2 AND a3 < d3".into(),
+            "SELECT COUNT(DISTINCT d2) FROM a FULL JOIN d ON a2 = d2 AND a3 < d3 GROUP BY a2, d2".into(),
+            "SELECT COUNT(DISTINCT COALESCE(d1, a2)) FROM a LEFT JOIN d ON a2 = d2 AND a3 < d3".into(),
+            "SELECT MAX(e1), MAX(a2) FROM a LEFT JOIN d ON a2 = d2 AND a3 < d3 LEFT JOIN e ON COALESCE(d1, 0) = e2"
+                .into(),
             "SELECT COUNT(DISTINCT d2) FROM a JOIN d ON a2 = d2 AND a3 < d3 AND a1 > d1".into(),
         ];
         for bind in [batch, stream] {

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
+use flott_table::changelog::Recode;
 use flott_types::Type;
 
 use crate::exprs::{ExprExt, columns, conjuncts, intern, only_overflows, predicate};
 use crate::logical::{Op, Rel, as_parameter, has_parameter, of_one_side};
 use crate::rules::or_factoring::factor;
 use crate::rules::properties::may_differ;
-use crate::settings::PlannerSettings;
+use crate::settings::{PlannerSettings, Revision};
 
 pub const NULL_SAFE: &str = "IS NOT DISTINCT FROM";
 
@@ -118,8 +119,9 @@ fn is_arbitrary(rel: &Rel) -> bool {
     is_itself || rel.inputs.iter().any(is_arbitrary)
 }
 
-/// At least these values of the rows, from below any arbitrary choice of rows where that is possible.
-fn all_values(rel: &Rel, values: Vec<Expr>) -> Rel {
+/// At least these values of the rows, from below any arbitrary choice of rows where that is possible. With `keeps_limit`
+/// not from below a limit on all rows, where there may be far more.
+fn all_values(rel: &Rel, values: Vec<Expr>, keeps_limit: bool) -> Rel {
     let of_side = |side: usize| -> Option<(usize, Vec<Expr>)> {
         let one = |value: &Expr| match columns([value]).is_empty() {
             true => Some(value.clone()),
@@ -129,6 +131,7 @@ fn all_values(rel: &Rel, values: Vec<Expr>) -> Rel {
     };
     let below = match &rel.op {
         _ if !is_arbitrary(rel) => None,
+        Op::Rank { partition, limit: Some(_), .. } if keeps_limit && partition.is_empty() => None,
         Op::Calc { project, .. } if values.iter().all(|value| value.can_inline(project)) => {
             Some((0, values.iter().map(|value| value.inline(project)).collect()))
         }
@@ -139,8 +142,19 @@ fn all_values(rel: &Rel, values: Vec<Expr>) -> Rel {
         _ => None,
     };
     match below.filter(|(_, values)| !values.iter().any(Expr::can_fail)) {
-        Some((side, values)) => all_values(&rel.inputs[side], values),
+        Some((side, values)) => all_values(&rel.inputs[side], values, keeps_limit),
         None => rel.clone().project(values),
+    }
+}
+
+/// Whether it updates only because better rows take the places within a limit.
+fn is_top_of_inserts(rel: &Rel) -> bool {
+    match &rel.op {
+        Op::Calc { .. } | Op::Reuse { .. } => is_top_of_inserts(&rel.inputs[0]),
+        Op::Rank { partition, limit: Some(_), .. } => {
+            partition.is_empty() && rel.updates && !rel.inputs[0].updates
+        }
+        _ => false,
     }
 }
 
@@ -248,9 +262,16 @@ impl Outer<'_> {
     /// One row, of no columns, for each value of these parameters.
     pub fn domain(&self, parameters: &Parameters) -> Lifted {
         let values = parameters.keys().map(|at| self.values[*at].clone()).collect();
-        let mut rel = all_values(self.rows, values);
+        let keeps_limit =
+            self.settings.reuses_outer_rows() && self.settings.revision >= Revision::LIMITS_DOMAINS;
+        let mut rel = all_values(self.rows, values, keeps_limit);
         rel.mark_copies();
         self.needs_reuse.set(self.needs_reuse.get() || may_differ(&rel, &rel.columns()));
+        if keeps_limit && is_top_of_inserts(&rel) && !rel.has_expr(&has_parameter) {
+            // A value that left the top would run the subquery again each time that it returns.
+            let width = rel.width();
+            rel = rel.recode(Recode::ToColumn(Default::default())).truncate(width);
+        }
         let rel = rel.key_set();
         let pairs = rel.columns().into_iter().zip(parameters.values().cloned());
         let conditions = pairs.map(|(column, parameter)| equal(NULL_SAFE, column, parameter)).collect();
