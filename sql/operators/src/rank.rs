@@ -3,6 +3,7 @@
 //! A short top of inserts is one value per key. All other rows are kept in sorted bags.
 
 mod changelog;
+mod contenders;
 #[cfg(test)]
 pub(crate) mod driver;
 mod long;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::row::{Encoder, SortKey};
 use crate::state::{Emit, Ttl};
 use crate::stateful::{Spec, Stateful};
+pub use contenders::Contenders;
 use long::LongTops;
 use short::ShortTops;
 

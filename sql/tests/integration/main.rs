@@ -9,6 +9,7 @@ mod catalogs;
 mod changelogs;
 mod check;
 mod consolidation;
+mod contenders;
 mod dead_letters;
 mod dirty_rows;
 mod disjunctions;

@@ -19,12 +19,19 @@ pub struct Assign {
     pub shift: Shift,
 }
 
+impl Assign {
+    /// The ends of each row's first and last window.
+    pub(crate) fn ends(&self, batch: &ChangeBatch) -> Result<Vec<(i64, i64)>> {
+        let times = self.shift.wall_clock().times(times(&batch.columns()[self.time])?);
+        Ok(times.iter().map(|time| (self.grid.end_after(*time), self.grid.last_end(*time))).collect())
+    }
+}
+
 impl ColumnarOperator for Assign {
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let (grid, wall) = (self.grid, &self.shift.wall_clock());
-        let times = wall.times(times(&batch.columns()[self.time])?);
-        let mut windows = times.iter().zip(0u32..).flat_map(|(time, row)| {
-            let ends = (grid.end_after(*time)..=grid.last_end(*time)).step_by(grid.step as usize);
+        let mut windows = self.ends(&batch)?.into_iter().zip(0u32..).flat_map(|((first, last), row)| {
+            let ends = (first..=last).step_by(grid.step as usize);
             ends.map(move |end| (row, wall.bounds(grid.start_of(end), end)))
         });
         loop {

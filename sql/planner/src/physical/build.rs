@@ -105,8 +105,10 @@ impl Plan {
                 Step::Union => {
                     inputs[1..].iter().fold(input().clone(), |all, other| all.union(&streams[*other]))
                 }
-                &Step::Assign(assign) => {
-                    input().transform(&name, move |_| Ok(Assigning(assign, time_origin.clone()))).uid(&uid)
+                &Step::Assign(windows) => {
+                    let assigning =
+                        Assigning { windows, contenders: self.contenders(at, &windows), time_origin };
+                    input().transform(&name, move |_| Ok(assigning.clone())).uid(&uid)
                 }
                 Step::Recode(recode) => {
                     let recode = recode.clone();

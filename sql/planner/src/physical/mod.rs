@@ -8,6 +8,7 @@ mod build;
 mod capture;
 mod changelog;
 mod consolidation;
+mod contenders;
 mod dead_letters;
 mod delivery;
 mod drift;

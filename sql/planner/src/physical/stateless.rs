@@ -13,6 +13,7 @@ use flott_dataflow::stage::Flow;
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, ErrorCode, Result};
 use flott_table::join::Condition;
+use flott_table::rank::Contenders;
 use flott_table::recall::Evaluate;
 use flott_table::repair::Gaps;
 use flott_table::row::with_time_origin;
@@ -48,11 +49,21 @@ impl ColumnarOperator for Calc {
 }
 
 /// Assigns windows, and names the origin of a bad time.
-pub struct Assigning(pub Assign, pub String);
+#[derive(Clone)]
+pub struct Assigning {
+    pub windows: Assign,
+    pub contenders: Option<Contenders>,
+    pub time_origin: String,
+}
 
 impl ColumnarOperator for Assigning {
     fn process(&mut self, input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        self.0.process(input, batch, out).map_err(|error| with_time_origin(error, &self.1))
+        let rows = match &self.contenders {
+            Some(contenders) => contenders.of(batch, &self.windows),
+            None => Ok(batch),
+        };
+        rows.and_then(|rows| self.windows.process(input, rows, out))
+            .map_err(|error| with_time_origin(error, &self.time_origin))
     }
 }
 
