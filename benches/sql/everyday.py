@@ -35,6 +35,12 @@ QUERIES = [
         "even",
         f"SELECT MOD(k, 20) AS k, SUM(n) AS n FROM {DAY_BY_MINUTE} GROUP BY MOD(k, 20), {BOUNDS}",
     ),
+    (
+        "the three largest rows of such a day",
+        "even",
+        f"""SELECT k, n FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY {BOUNDS} ORDER BY n DESC) AS r FROM {DAY_BY_MINUTE})
+            WHERE r <= 3""",
+    ),
     ("`RANK` of all rows", "even", "SELECT k, RANK() OVER (ORDER BY n DESC) AS r FROM t0"),
     (
         "`RANK` up to 3, with a hot key",
@@ -76,6 +82,17 @@ QUERIES = [
         "a funnel of two steps, with a hot key",
         "hot",
         "SELECT COUNT(DISTINCT a.k) AS came, COUNT(DISTINCT b.k) AS stayed FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND b.ts > a.ts",
+    ),
+    (
+        "the same with three steps",
+        "hot",
+        """SELECT COUNT(DISTINCT a.k) AS came, COUNT(DISTINCT b.k) AS stayed, COUNT(DISTINCT c.k) AS bought
+            FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND b.ts > a.ts LEFT JOIN t2 c ON b.k = c.k AND c.ts > b.ts""",
+    ),
+    (
+        "a subquery over all rows for each of the ten largest",
+        "even",
+        "SELECT k, (SELECT SUM(ABS(b.n - a.n)) FROM t1 b) AS distance FROM (SELECT * FROM t0 ORDER BY n DESC LIMIT 10) a",
     ),
     ("an `OR` beside an equality, with a hot key", "hot", f"SELECT a.k, b.n FROM {PAIRS} AND (a.n = b.n OR a.s = b.s)"),
     ("a join on `a = b OR b IS NULL`", "even", "SELECT a.k, b.s FROM t0 a JOIN t1 b ON a.n = b.n OR b.n IS NULL"),
