@@ -16,6 +16,11 @@ pub trait Pageable: Clone + 'static {
     /// Whether combining a state of many values is faster than adding each.
     const COMBINES_FASTER: bool = false;
 
+    /// The cell that adding or retracting a value reads, if any.
+    fn cell_of(&self, _state: &impl Bytes, _value: &[u8]) -> Result<Option<usize>> {
+        Ok(None)
+    }
+
     fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()>;
 
     fn retract_from(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()>;
@@ -60,6 +65,19 @@ struct WithPages<Code> {
 }
 
 impl<Code: Pageable> WithPages<Code> {
+    /// Fetches the cells of a batch together.
+    fn preload(&self, states: &[Vec<u8>], rows: &Rows) -> Result<()> {
+        let mut cells = Vec::new();
+        rows.each(|slot, _, value| {
+            if let Some(handle) = Handle::of(&states[slot]) {
+                let cell = self.code.cell_of(&Paged { handle, pages: &self.pages }, value)?;
+                cells.extend(cell.map(|cell| (handle, cell)));
+            }
+            Ok(())
+        })?;
+        self.pages.preload(&cells)
+    }
+
     fn change(
         &self,
         handle: Handle,
@@ -95,6 +113,9 @@ impl<Code: Pageable> Aggregate for WithPages<Code> {
     }
 
     fn update(&self, states: &mut [Vec<u8>], rows: &Rows) -> Result<()> {
+        if self.pages.is_partial() && states.iter().any(|state| is_handle(state)) {
+            self.preload(states, rows)?;
+        }
         let gathers =
             Code::COMBINES_FASTER && rows.mask.set_indices().all(|row| is_added(rows.kinds.get(row)));
         let mut gathered = BTreeMap::<usize, Vec<u8>>::new();

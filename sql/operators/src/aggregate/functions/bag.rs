@@ -61,11 +61,21 @@ fn last_entry(bag: &(impl Bytes + ?Sized)) -> Result<usize> {
     Ok(bag.size() - OVERHEAD - bag.size_at(bag.size() - 4)?)
 }
 
+#[inline]
+fn cell(value: &[u8]) -> usize {
+    CELLS + xxh64(value, 0) as u32 as usize
+}
+
+/// The bucket of a value, if that is a cell. The bag is not empty.
+pub fn cell_of(bag: &impl Bytes, value: &[u8]) -> Result<Option<usize>> {
+    Ok((bag.size_at(BUCKETS)? == 0).then(|| cell(value)))
+}
+
 /// The place of the offset of a value's oldest entry, and that offset. For a new value, its bucket and 0.
 #[inline]
 fn link_of(bag: &impl Bytes, value: &[u8]) -> Result<(usize, usize)> {
     let bucket = match bag.size_at(BUCKETS)? {
-        0 => CELLS + xxh64(value, 0) as u32 as usize,
+        0 => cell(value),
         1 => HEADER,
         buckets => HEADER + 4 * (xxh64(value, 0) as usize & (buckets - 1)),
     };

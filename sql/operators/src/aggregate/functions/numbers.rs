@@ -201,6 +201,10 @@ pub struct DistinctCount {
 }
 
 impl Pageable for DistinctCount {
+    fn cell_of(&self, state: &impl Bytes, value: &[u8]) -> Result<Option<usize>> {
+        bag::cell_of(state, value)
+    }
+
     fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
         Bag::Counted.add(state, value, 1).map(drop)
     }

@@ -82,6 +82,10 @@ impl Aggregate for One {
 struct Ends(Which);
 
 impl Pageable for Ends {
+    fn cell_of(&self, state: &impl Bytes, value: &[u8]) -> Result<Option<usize>> {
+        bag::cell_of(state, value)
+    }
+
     fn add_to(&self, state: &mut impl BytesMut, value: &[u8]) -> Result<()> {
         Bag::Queued.add(state, value, 1).map(drop)
     }

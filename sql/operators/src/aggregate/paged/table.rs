@@ -14,7 +14,7 @@ use flott_schema::Result;
 use super::array::{Handle, Paged, SPARE, lost_page};
 use crate::aggregate::bytes::{BytesMut, CELLS, STATE_BYTES_MAX};
 use crate::row::token::{put_bytes, put_int, take_bytes, take_int};
-use crate::state::{Budget, Maxima, RecordTable};
+use crate::state::{Budget, KeyList, Maxima, RecordTable};
 use crate::view::KeyGroup;
 
 const NAME: &str = "paged-states";
@@ -185,6 +185,21 @@ impl Pages {
     /// Lets the table account for its pages, and evict them.
     pub fn release(&self) -> Result<()> {
         self.0.borrow_mut().release()
+    }
+
+    /// Whether some pages or cells may have to be read from the backend.
+    pub fn is_partial(&self) -> bool {
+        self.0.borrow().rows.is_partial()
+    }
+
+    pub fn preload(&self, cells: &[(Handle, usize)]) -> Result<()> {
+        let (table, mut keys) = (&mut *self.0.borrow_mut(), KeyList::default());
+        for (handle, cell) in cells {
+            put_key(handle.id, *cell, &mut table.key);
+            keys.push(handle.group(), |bytes| bytes.extend_from_slice(&table.key));
+        }
+        table.rows.touch_all(&keys);
+        table.rows.fetch()
     }
 
     /// `read` gives nothing if the page is too short.
