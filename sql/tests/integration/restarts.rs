@@ -29,7 +29,7 @@ const HASHMAP: Way =
     Way { name: "hashmap, 2 to 1 task", tasks: 1, more: "SET 'state.backend.type' = 'hashmap';", ..ROCKSDB };
 
 /// Each gives two integers and a string.
-const QUERIES: [&str; 28] = [
+const QUERIES: [&str; 29] = [
     "SELECT k, SUM(n) + AVG(n), MAX(s) FROM t GROUP BY k",
     "SELECT COUNT(DISTINCT k), COUNT(DISTINCT n) FILTER (WHERE k < 20), s FROM t GROUP BY s",
     "SELECT MOD(total, 7), MIN(total), MAX(s) FROM totals GROUP BY MOD(total, 7)",
@@ -76,6 +76,8 @@ const QUERIES: [&str; 28] = [
        FROM t a JOIN t b ON a.k = b.k AND b.ts < a.ts) WHERE rn = 1",
     "SELECT a.id, b.id, a.s FROM t a JOIN t b ON a.k = b.k AND (a.n = b.n OR a.id = b.n)
      WHERE EXISTS (SELECT * FROM t c WHERE c.k = a.k AND c.n > a.n)",
+    "SELECT a.k, COUNT(DISTINCT b.k) + MAX(c.id), 'funnel' FROM t a
+     LEFT JOIN t b ON a.k = b.k AND b.n < a.n - 700 LEFT JOIN t c ON b.k = c.k AND c.id < b.id GROUP BY a.k",
 ];
 
 /// A query, and replacements in it after which its state would mean something else.
