@@ -69,6 +69,11 @@ pub trait Aggregate {
         None
     }
 
+    /// If it can read a result off several states, which spares merging large ones.
+    fn of_several(&self) -> Option<&dyn OfSeveral> {
+        None
+    }
+
     /// Adds the rows of another state, after its own.
     fn merge(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
         match state.is_empty() || later.is_empty() {
@@ -101,6 +106,15 @@ pub trait Aggregate {
         }
         Ok(())
     }
+}
+
+/// Gives a result without merging states. Those after the first may come in any order.
+pub trait OfSeveral {
+    /// Whether reading this state where it is costs less than merging it.
+    fn is_worth(&self, state: &[u8]) -> Result<bool>;
+
+    /// Appends the result that these states, none of which is empty, would have if they were merged.
+    fn result_of_all(&self, states: &[&[u8]], to: &mut Vec<u8>) -> Result<()>;
 }
 
 pub fn overflow(call: &Call) -> Error {

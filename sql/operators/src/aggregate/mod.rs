@@ -19,7 +19,7 @@ mod tests;
 
 pub(crate) use accumulators::Accumulators;
 pub use arguments::{Packed, Written};
-pub use contract::{Aggregate, Rows};
+pub use contract::{Aggregate, OfSeveral, Rows};
 pub(crate) use contract::{overflow, put_number};
 pub use extension::Extended;
 pub(crate) use extension::{Extension, StoredCalls};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flott_schema::Result;
 
 use super::bytes::{Bytes, BytesMut, check_size};
-use super::contract::{Aggregate, Rows};
+use super::contract::{Aggregate, OfSeveral, Rows};
 use super::paged::{Handle, Paged, Pages, is_handle};
 use crate::row::is_added;
 
@@ -28,6 +28,11 @@ pub trait Pageable: Clone + 'static {
     fn combine_with(&self, state: &mut impl BytesMut, later: &(impl Bytes + ?Sized)) -> Result<()>;
 
     fn result_of(&self, state: &(impl Bytes + ?Sized), to: &mut Vec<u8>) -> Result<()>;
+
+    /// See [`Aggregate::of_several`].
+    fn as_several(&self) -> Option<&dyn OfSeveral> {
+        None
+    }
 }
 
 impl<Code: Pageable> Aggregate for Code {
@@ -47,6 +52,10 @@ impl<Code: Pageable> Aggregate for Code {
 
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
         self.result_of(state, to)
+    }
+
+    fn of_several(&self) -> Option<&dyn OfSeveral> {
+        self.as_several()
     }
 
     fn page_bytes(&self) -> Option<usize> {

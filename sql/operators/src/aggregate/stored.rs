@@ -4,7 +4,10 @@
 //! while somebody may read it. A large state is a row of another table, so that no batch copies it.
 //! A [paged](super::paged) state is a small handle here.
 
+use std::collections::BTreeMap;
+
 use arrow_buffer::BooleanBuffer;
+use bytes::Bytes;
 
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
@@ -52,6 +55,8 @@ struct OpenCall {
     argument: Option<usize>,
     aggregate: Box<dyn Aggregate>,
     states: Vec<Vec<u8>>,
+    /// By group, further states that are not merged yet. See [`OpenCalls::merge`].
+    shared: BTreeMap<usize, Vec<Bytes>>,
     /// Set if its states may move there.
     pages: Option<Pages>,
 }
@@ -61,6 +66,22 @@ impl OpenCall {
     fn clear(&mut self, group: usize) -> Result<()> {
         let state = &mut self.states[group];
         self.pages.iter().try_for_each(|pages| pages.free(state)).map(|()| state.clear())
+    }
+
+    fn results(&self, groups: usize) -> Result<Vec<u8>> {
+        let states = Vec::from_iter(self.states[..groups].iter().map(Vec::as_slice));
+        let (mut all, mut result, mut next) = (Vec::new(), Vec::new(), 0);
+        if let Some(aggregate) = self.aggregate.of_several() {
+            for (&group, shared) in &self.shared {
+                self.aggregate.results(&states[next..group], &mut all)?;
+                let several = [states[group]].into_iter().chain(shared.iter().map(|state| &state[..]));
+                result.clear();
+                aggregate.result_of_all(&Vec::from_iter(several), &mut result)?;
+                put_bytes(&result, &mut all);
+                next = group + 1;
+            }
+        }
+        self.aggregate.results(&states[next..], &mut all).map(|()| all)
     }
 }
 
@@ -127,6 +148,7 @@ impl OpenCalls {
                 argument: call.argument,
                 aggregate: open(call)?,
                 states: Vec::new(),
+                shared: BTreeMap::new(),
                 pages: None,
             })
         };
@@ -138,7 +160,12 @@ impl OpenCalls {
     }
 
     pub fn resize(&mut self, groups: usize) {
-        self.0.iter_mut().for_each(|call| call.states.resize(groups, Vec::new()));
+        for call in &mut self.0 {
+            if groups < call.states.len() {
+                call.shared.retain(|group, _| *group < groups);
+            }
+            call.states.resize(groups, Vec::new());
+        }
     }
 
     /// The memory of a group's states.
@@ -155,21 +182,33 @@ impl OpenCalls {
         })
     }
 
-    /// Adds the states in a part that [`Self::put`] has written.
-    pub fn merge(&mut self, group: usize, part: &[u8]) -> Result<()> {
-        self.0.iter_mut().zip(entries(part)?).try_for_each(|(call, (_, later))| {
-            call.aggregate.merge(&mut call.states[group], later.unwrap_or_default())
-        })
+    /// Adds the states in a part that [`Self::put`] has written. If it lies `within` shared bytes, a large state may stay there.
+    /// Results include it, but states only after [`Self::merge_shared`].
+    pub fn merge(&mut self, group: usize, part: &[u8], within: Option<&Bytes>) -> Result<()> {
+        for (call, (_, later)) in self.0.iter_mut().zip(entries(part)?) {
+            let (state, later) = (&mut call.states[group], later.unwrap_or_default());
+            match within.filter(|_| !state.is_empty()).zip(call.aggregate.of_several()) {
+                Some((bytes, several)) if several.is_worth(later)? => {
+                    call.shared.entry(group).or_default().push(bytes.slice_ref(later))
+                }
+                _ => call.aggregate.merge(state, later)?,
+            }
+        }
+        Ok(())
+    }
+
+    pub fn merge_shared(&mut self) -> Result<()> {
+        for call in &mut self.0 {
+            for (group, shared) in std::mem::take(&mut call.shared) {
+                shared.iter().try_for_each(|later| call.aggregate.merge(&mut call.states[group], later))?;
+            }
+        }
+        Ok(())
     }
 
     /// For each call, the results of the first groups as byte strings.
     pub fn results(&self, groups: usize) -> Result<Vec<Vec<u8>>> {
-        let of_call = |call: &OpenCall| {
-            let (states, mut all) =
-                (Vec::from_iter(call.states[..groups].iter().map(Vec::as_slice)), Vec::new());
-            call.aggregate.results(&states, &mut all).map(|()| all)
-        };
-        self.0.iter().map(of_call).collect()
+        self.0.iter().map(|call| call.results(groups)).collect()
     }
 
     /// Writes the part of a group. `results` are at that group's, or are none. `is_apart` gets each call's number and state.

@@ -2,8 +2,11 @@
 //!
 //! A block holds the merged states of eight slices, or of eight smaller blocks. A day that slides by the minute then takes
 //! about 25 merges for each key, and not 1,440. Blocks are a cache in memory, and no part of a snapshot.
+//! `PERCENTILE` searches the large states of blocks where they are.
 
 use std::ops::Range;
+
+use bytes::Bytes;
 
 use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
@@ -21,7 +24,7 @@ const STATES_MIN: usize = if cfg!(test) { 2 } else { 16 };
 const SHARE: usize = 8;
 
 /// The times of its slices, and their states by key.
-type Block = (Range<i64>, Vec<u8>);
+type Block = (Range<i64>, Bytes);
 
 #[derive(Clone)]
 enum Cache {
@@ -101,11 +104,10 @@ impl Slices<'_> {
                         Ok(())
                     })?;
                     spare.push(parts);
-                    states.shrink_to_fit();
-                    states
+                    Bytes::from(states.into_boxed_slice())
                 }
             };
-            merged.merge_all(accumulators, group, &states)?;
+            merged.merge_block(accumulators, group, &states)?;
             used.push((times, states));
             Ok(())
         })?;

@@ -3,6 +3,7 @@
 //! The states of open calls stay out of the table, so that they grow in place. A value has the number of its states instead.
 
 use arrow_buffer::BooleanBuffer;
+use bytes::Bytes;
 
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
@@ -63,10 +64,21 @@ impl Partials {
     /// Adds a value that [`Self::drain`] gave.
     #[inline]
     pub fn merge(&mut self, accumulators: &Accumulators, group: u16, key: &[u8], value: &[u8]) -> Result<()> {
+        self.merge_within(accumulators, group, (key, value), None)
+    }
+
+    #[inline]
+    fn merge_within(
+        &mut self,
+        accumulators: &Accumulators,
+        group: u16,
+        (key, value): (&[u8], &[u8]),
+        within: Option<&Bytes>,
+    ) -> Result<()> {
         let slot = self.table.touch(group, key);
         if !self.open.is_empty() {
             let number = self.number(slot, accumulators);
-            self.open.merge(number, accumulators.open_part(value))?;
+            self.open.merge(number, accumulators.open_part(value), within)?;
         }
         accumulators.merge(self.table.value_mut(slot), value)
     }
@@ -78,6 +90,11 @@ impl Partials {
         })
     }
 
+    /// The same for a chunk that lasts, so that its large states need no copy.
+    pub fn merge_block(&mut self, accumulators: &Accumulators, group: u16, block: &Bytes) -> Result<()> {
+        pairs(block).try_for_each(|pair| self.merge_within(accumulators, group, pair, Some(block)))
+    }
+
     /// Removes and visits the key group, key and value of each row. Values have what `wanted` says of the open calls.
     pub fn drain(
         &mut self,
@@ -87,6 +104,9 @@ impl Partials {
     ) -> Result<()> {
         if self.open.is_empty() {
             return self.table.drain(visit);
+        }
+        if wanted != Wanted::Results {
+            self.open.merge_shared()?;
         }
         let results = if wanted == Wanted::States { Vec::new() } else { self.open.results(self.groups)? };
         let mut results = Vec::from_iter(results.iter().map(Vec::as_slice));

@@ -17,6 +17,7 @@ use super::words::{i64_at, set_i64, set_size};
 use crate::aggregate::Call;
 use crate::aggregate::arguments::{Packed, Written, field};
 use crate::aggregate::bytes::{Bytes, BytesMut};
+use crate::aggregate::contract::OfSeveral;
 use crate::aggregate::function::{Definition, Growth};
 use crate::aggregate::pageable::Pageable;
 use crate::row::token::{NULL, put_int, take_int, take_null};
@@ -56,6 +57,8 @@ const ENTRY: usize = 16;
 const INSERTED_MAX: usize = 32;
 /// The entries of a run that a merge reads at once.
 const BLOCK: usize = if cfg!(test) { 50 } else { 1024 };
+/// Searching a state for each percentage is faster than merging it, from this size for each byte of the percentages.
+const SEARCHED_BYTES_MIN: usize = if cfg!(test) { 10 } else { 1 << 10 };
 /// No count or sum of counts overflows below it.
 const ROWS_MAX: i64 = 1 << 53;
 // The header: the sum of all counts, then the length of the percentages, which follow.
@@ -213,15 +216,17 @@ fn change(state: &mut impl BytesMut, value: i64, count: i64) -> Result<()> {
     })
 }
 
-/// The value with this rank, from 1.
-fn select(state: &(impl Bytes + ?Sized), runs: &[Run], rank: i64) -> Result<i64> {
-    let mut ranges: SmallVec<[Range<usize>; 24]> = runs.iter().map(|run| 0..run.len).collect();
+/// The value with this rank, from 1, in runs of any states.
+fn select<B: Bytes + ?Sized>(runs: &[(&B, Run)], rank: i64) -> Result<i64> {
+    let mut ranges: SmallVec<[Range<usize>; 24]> = runs.iter().map(|(_, run)| 0..run.len).collect();
     let (mut places, mut found) = (ranges.clone(), 0);
     loop {
         let widest = ranges.iter().zip(runs).max_by_key(|(range, _)| range.len());
-        let Some((range, run)) = widest.filter(|(range, _)| !range.is_empty()) else { return Ok(found) };
+        let Some((range, &(state, run))) = widest.filter(|(range, _)| !range.is_empty()) else {
+            return Ok(found);
+        };
         let (pivot, mut rows) = (run.value(state, range.start + range.len() / 2)?, 0);
-        for ((place, range), run) in places.iter_mut().zip(&ranges).zip(runs) {
+        for ((place, range), &(state, run)) in places.iter_mut().zip(&ranges).zip(runs) {
             *place = run.around(state, pivot, range.clone())?;
             rows += run.rows(state, place.end)?;
         }
@@ -252,12 +257,51 @@ impl Percentile {
         Some((value, frequency, rest))
     }
 
+    fn sum(rows: i64, more: i64) -> Result<i64> {
+        rows.checked_add(more).filter(|rows| *rows <= ROWS_MAX).ok_or_else(|| {
+            Error::bad_input("the frequencies of PERCENTILE add up to more than 2^53; scale them down")
+        })
+    }
+
     fn count(state: &mut impl BytesMut, more: i64) -> Result<()> {
-        let rows =
-            state.i64_at(ROWS)?.checked_add(more).filter(|rows| *rows <= ROWS_MAX).ok_or_else(|| {
-                Error::bad_input("the frequencies of PERCENTILE add up to more than 2^53; scale them down")
-            })?;
+        let rows = Self::sum(state.i64_at(ROWS)?, more)?;
         state.set(ROWS, &rows.to_le_bytes())
+    }
+
+    /// No state is empty.
+    fn put_result<B: Bytes + ?Sized>(&self, states: &[&B], to: &mut Vec<u8>) -> Result<()> {
+        let stored =
+            states.first().map(|first| first.slice(HEADER, first.size_at(PERCENTAGES)?)).transpose()?;
+        let mut percentages = stored.as_deref().unwrap_or(&[NULL]);
+        let count = match take_null(&mut percentages) {
+            false if self.is_array => take_int(&mut percentages),
+            is_null => i64::from(!is_null),
+        };
+        if count == 0 {
+            to.push(NULL);
+            return Ok(());
+        }
+        if self.is_array {
+            put_int(count, to);
+        }
+        let (mut all, mut rows) = (SmallVec::<[(&B, Run); 24]>::new(), 0);
+        for &state in states {
+            all.extend(runs(state)?.into_iter().map(|run| (state, run)));
+            rows = Self::sum(rows, state.i64_at(ROWS)?)?;
+        }
+        for _ in 0..count {
+            let percentage = (!take_null(&mut percentages)).then(|| float_of(take_int(&mut percentages)));
+            let Some(percentage) = percentage.filter(|percentage| (0.0..=1.0).contains(percentage)) else {
+                return Err(Error::bad_input("a percentage of PERCENTILE is not between 0 and 1"));
+            };
+            let position = percentage * (rows - 1) as f64 + 1.0;
+            let (lower, higher) = (position.floor(), position.ceil());
+            let low = select(&all, lower as i64)?;
+            let high = if lower == higher { low } else { select(&all, higher as i64)? };
+            let between = (higher - position) * float_of(low) + (position - lower) * float_of(high);
+            put_int(if low == high { low } else { Values::of_float(between) }, to);
+        }
+        Ok(())
     }
 }
 
@@ -304,33 +348,20 @@ impl Pageable for Percentile {
     }
 
     fn result_of(&self, state: &(impl Bytes + ?Sized), to: &mut Vec<u8>) -> Result<()> {
-        let stored =
-            (state.size() > 0).then(|| state.slice(HEADER, state.size_at(PERCENTAGES)?)).transpose()?;
-        let mut percentages = stored.as_deref().unwrap_or(&[NULL]);
-        let count = match take_null(&mut percentages) {
-            false if self.is_array => take_int(&mut percentages),
-            is_null => i64::from(!is_null),
-        };
-        if count == 0 {
-            to.push(NULL);
-            return Ok(());
-        }
-        if self.is_array {
-            put_int(count, to);
-        }
-        let runs = runs(state)?;
-        for _ in 0..count {
-            let percentage = (!take_null(&mut percentages)).then(|| float_of(take_int(&mut percentages)));
-            let Some(percentage) = percentage.filter(|percentage| (0.0..=1.0).contains(percentage)) else {
-                return Err(Error::bad_input("a percentage of PERCENTILE is not between 0 and 1"));
-            };
-            let position = percentage * (state.i64_at(ROWS)? - 1) as f64 + 1.0;
-            let (lower, higher) = (position.floor(), position.ceil());
-            let low = select(state, &runs, lower as i64)?;
-            let high = if lower == higher { low } else { select(state, &runs, higher as i64)? };
-            let between = (higher - position) * float_of(low) + (position - lower) * float_of(high);
-            put_int(if low == high { low } else { Values::of_float(between) }, to);
-        }
-        Ok(())
+        self.put_result((state.size() > 0).then_some(state).as_slice(), to)
+    }
+
+    fn as_several(&self) -> Option<&dyn OfSeveral> {
+        Some(self)
+    }
+}
+
+impl OfSeveral for Percentile {
+    fn is_worth(&self, state: &[u8]) -> Result<bool> {
+        Ok(!state.is_empty() && state.len() >= SEARCHED_BYTES_MIN * state.size_at(PERCENTAGES)?)
+    }
+
+    fn result_of_all(&self, states: &[&[u8]], to: &mut Vec<u8>) -> Result<()> {
+        self.put_result(states, to)
     }
 }

@@ -6,8 +6,9 @@ use flott_types::{Column, Type};
 use super::hash::xxh64;
 use super::open;
 use crate::aggregate::paged::tests::pages;
-use crate::aggregate::{Call, Function, Group};
-use crate::row::token::{NULL, put_int, take_int};
+use crate::aggregate::stored::with_entries;
+use crate::aggregate::{Accumulators, Call, Function, Group, OpenCalls};
+use crate::row::token::{NULL, put_bytes, put_int, take_int};
 use crate::row::{Values, float_of};
 use crate::state::{Emit, Ttl};
 use crate::testing::{BACKENDS, Driven, Random, Table};
@@ -100,6 +101,38 @@ fn random_additions_retractions_and_merges_give_the_naive_results() {
             assert_eq!(result, wanted, "{:?}, seed {seed}, step {step}", call.function);
             assert!(!live.is_empty() || state.is_empty());
         }
+    }
+}
+
+#[test]
+fn a_percentile_of_shared_states_copies_none_and_equals_that_of_merged_ones() {
+    let call = call(named("PERCENTILE"), row_of(&[Type::Double, Type::BigInt, Type::Double]));
+    let (aggregate, accumulators) = (open(&call, false).unwrap(), Accumulators::merging(&[call]));
+    for seed in 0..20 {
+        let (random, mut calls) =
+            (&mut Random(seed), [(); 2].map(|()| OpenCalls::merging(&accumulators).unwrap()));
+        calls.iter_mut().for_each(|calls| calls.resize(4));
+        for _ in 0..30 {
+            // The first state of a group decides its percentage.
+            let percentage = Values::of_float(random.below(11) as f64 / 10.0);
+            let (group, mut state, mut entry) = (random.below(4), Vec::new(), Vec::new());
+            for _ in 0..random.below(200) {
+                let value = Values::of_float(random.below(9000) as f64);
+                aggregate
+                    .add(&mut state, &encoded(&[1, value, 1 + random.below(3) as i64, percentage]))
+                    .unwrap();
+            }
+            [&[][..], &state].into_iter().for_each(|bytes| put_bytes(bytes, &mut entry));
+            let part = bytes::Bytes::from(with_entries(&[], &entry));
+            calls[0].merge(group, &part, None).unwrap();
+            calls[1].merge(group, &part, Some(&part)).unwrap();
+        }
+        let [merged, shared] = &mut calls;
+        let bytes = |calls: &OpenCalls| (0..4).map(|group| calls.bytes(group)).sum::<usize>();
+        assert!(3 * bytes(shared) < bytes(merged), "seed {seed}");
+        assert_eq!(shared.results(4).unwrap(), merged.results(4).unwrap(), "seed {seed}");
+        shared.merge_shared().unwrap();
+        assert_eq!(shared.results(4).unwrap(), merged.results(4).unwrap(), "seed {seed}");
     }
 }
 
