@@ -87,10 +87,10 @@ impl Grouping<'_> {
         Some(own)
     }
 
-    /// The factors of a part, and the first over its input alone.
-    fn factors(&self, part: &Aggregate, side: usize) -> Option<(Factors, Aggregate)> {
+    /// The factors of a part, and the first ones over their input alone.
+    fn factors(&self, part: &Aggregate, side: usize) -> Option<(Factors, Vec<Aggregate>)> {
         let factors = Factors::of(part, side, self.width()).filter(|_| self.factored == Some(side))?;
-        let own = self.own(&factors.first, side)?;
+        let own = factors.first.iter().map(|first| self.own(first, side)).collect::<Option<_>>()?;
         Some((factors, own))
     }
 
@@ -123,8 +123,8 @@ impl Grouping<'_> {
             (Vec::from_iter(counts.then(|| Aggregate::plain(Function::Count, None))), Vec::new());
         self.add_keys(&self.keys, side, true, &mut keys);
         for part in &self.parts {
-            match self.own(part, side).or_else(|| Some(self.factors(part, side)?.1)) {
-                Some(own) => _ = intern(&mut calls, own),
+            match self.own(part, side).map(|own| vec![own]).or_else(|| Some(self.factors(part, side)?.1)) {
+                Some(own) => own.into_iter().for_each(|own| _ = intern(&mut calls, own)),
                 None => self.add_keys(part.exprs(), side, true, &mut keys),
             }
         }
@@ -244,7 +244,8 @@ impl Grouping<'_> {
             let computed = (0..2).find_map(|side| Some((side, results(side, &self.own(part, side)?)?)));
             let factored = self.factored.and_then(|side| {
                 let (factors, own) = self.factors(part, side)?;
-                Some((side, factors.second(&results(side, &own)?, |expr| moved(expr, true))))
+                let results = own.iter().map(|own| results(side, own)).collect::<Option<Vec<_>>>()?;
+                Some((side, factors.second(&results, |expr| moved(expr, true))))
             });
             let (own_side, mut call) = match computed {
                 Some((_, count)) if part.is_distinct => {

@@ -1,4 +1,4 @@
-//! Aggregates of a value of both inputs, such as `SUM(a.quantity * b.price)` or `MIN(b.n - a.n)`, in two steps.
+//! Aggregates of a value of both inputs, such as `SUM(a.quantity * b.price)` or `AVG(b.n - a.n)`, in two steps.
 
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
@@ -10,9 +10,9 @@ use crate::exprs::{
 use crate::logical::{Aggregate, as_parameter, of_one_side, parameter};
 
 pub struct Factors {
-    /// Reads one input. Its expressions are over the join.
-    pub first: Aggregate,
-    /// Reads the other input, and the result of `first` as a parameter.
+    /// These read one input. Their expressions are over the join.
+    pub first: Vec<Aggregate>,
+    /// Reads the other input, and the results of `first` as parameters.
     second: Aggregate,
 }
 
@@ -27,6 +27,13 @@ impl Factors {
         let (own, partner) = if is_last { (other, one) } else { (one, other) };
         (sides[0] != sides[1] && [one, other].iter().all(|it| is_exact(&it.ty))).then_some(())?;
         let results = |first: &Aggregate| parameter(0, 0, first.ty.clone());
+        let sum = || Some(Aggregate { argument: Some(own.clone()), ..part.clone() }.parts()?.remove(0));
+        let count = Aggregate::plain(Function::Count, Some(own.clone()));
+        let summing = |first, term: Expr| {
+            // A wide decimal could lose digits.
+            let is_whole = Function::Sum.result(&term.ty)? == part.ty;
+            is_whole.then(|| Factors { first, second: Aggregate { argument: Some(term), ..part.clone() } })
+        };
         match (part.function, name) {
             (Function::Min | Function::Max, _) => {
                 let rises = match name {
@@ -39,30 +46,39 @@ impl Factors {
                     if rises == (part.function == Function::Min) { Function::Min } else { Function::Max };
                 let first = Aggregate::plain(function, Some(own.clone()));
                 let argument = Some(value.replace(&mut |it| (it == own).then(|| results(&first))));
-                Some(Factors { second: Aggregate { argument, ..part.clone() }, first })
+                Some(Factors { second: Aggregate { argument, ..part.clone() }, first: vec![first] })
             }
             (Function::Sum, "*") if scale_of(&value.ty) == scale_of(&one.ty) + scale_of(&other.ty) => {
-                let sum = Aggregate { argument: Some(own.clone()), ..part.clone() };
-                let first = sum.parts()?.remove(0);
-                let product = Expr::call("*", vec![partner.clone(), results(&first)]).ok()?;
-                // A wide decimal could lose digits.
-                let is_whole = Function::Sum.result(&product.ty)? == part.ty;
-                is_whole
-                    .then(|| Factors { first, second: Aggregate { argument: Some(product), ..part.clone() } })
+                let sum = sum()?;
+                let product = Expr::call("*", vec![partner.clone(), results(&sum)]).ok()?;
+                summing(vec![sum], product)
             }
-            (Function::Count, "*") if only_overflows(value) => {
-                let first = Aggregate::plain(Function::Count, Some(own.clone()));
+            (Function::Sum, "+" | "-")
+                if scale_of(&value.ty) == scale_of(&one.ty).max(scale_of(&other.ty)) =>
+            {
+                // The partner counts once for each value of this input.
+                let (sum, times) = (sum()?, parameter(0, 1, Type::BigInt).cast(&Type::Decimal(19, 0)).ok()?);
+                let repeated = Expr::call("*", vec![partner.clone(), times]).ok()?;
+                (scale_of(&repeated.ty) == scale_of(&partner.ty)).then_some(())?;
+                let mut terms = vec![results(&sum), repeated];
+                terms.rotate_left(is_last.into());
+                summing(vec![sum, count], Expr::call(name, terms).ok()?)
+            }
+            (Function::Count, "*" | "+" | "-") if value.ty.is_numeric() && only_overflows(value) => {
                 let filter = Some(predicate("IS NOT NULL", vec![partner.clone()]));
-                Some(Factors { second: Aggregate { filter, ..part.merging(results(&first)) }, first })
+                Some(Factors {
+                    second: Aggregate { filter, ..part.merging(results(&count)) },
+                    first: vec![count],
+                })
             }
             _ => None,
         }
     }
 
-    /// The second step over the column of the first. `moved` restates an expression of the other input.
-    pub fn second(mut self, results: &Expr, moved: impl Fn(&Expr) -> Expr) -> Aggregate {
+    /// The second step over the columns of the first. `moved` restates an expression of the other input.
+    pub fn second(mut self, results: &[Expr], moved: impl Fn(&Expr) -> Expr) -> Aggregate {
         for expr in self.second.exprs_mut() {
-            *expr = moved(expr).replace(&mut |it| as_parameter(it).map(|_| results.clone()));
+            *expr = moved(expr).replace(&mut |it| as_parameter(it).map(|(_, at)| results[at].clone()));
         }
         self.second
     }
