@@ -142,6 +142,10 @@ impl Revision {
     pub(crate) const LIMITS_DOMAINS: Revision = Revision(2);
     /// Each step of a funnel joins only the first rows of the step before.
     pub(crate) const LIMITS_STEPS: Revision = Revision(3);
+    /// An as-of join may ask for several nearest rows.
+    pub(crate) const SEVERAL_NEAREST: Revision = Revision(4);
+    /// Overlapping windows are sliced also with distinct sums and averages.
+    pub(crate) const SLICES_DISTINCT_SUMS: Revision = Revision(5);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -151,7 +155,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::LIMITS_STEPS
+        Revision::SLICES_DISTINCT_SUMS
     }
 }
 

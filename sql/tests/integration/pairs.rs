@@ -41,7 +41,7 @@ pub fn rows(way: &Way, settings: &str, query: &str) -> Result<Vec<String>, Strin
 
 const JOINS: [&str; 4] = ["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"];
 
-fn plan(way: &Way, query: &str) -> Result<String, String> {
+pub fn plan(way: &Way, query: &str) -> Result<String, String> {
     Ok(rows(way, "", &format!("EXPLAIN {query}"))?.concat())
 }
 
@@ -52,7 +52,7 @@ fn same_as_without_rules(query: &str, ways: &[&Way]) -> Result<(), String> {
 }
 
 /// The plan of each way must have this `step`.
-fn check(queries: &[impl AsRef<str> + Sync], step: &str, ways: &[&Way]) {
+pub fn check(queries: &[impl AsRef<str> + Sync], step: &str, ways: &[&Way]) {
     check_all(step, queries, |query| {
         in_each_way(query.as_ref(), ways, &|way| {
             plan(way, query.as_ref()).and_then(|plan| if plan.contains(step) { Ok(()) } else { Err(plan) })
@@ -92,6 +92,7 @@ fn aggregate_of_a_join(random: &mut Grammar) -> String {
             "SUM(@.m)",
             "SUM(@.d)",
             "SUM(@.x * ?.k)",
+            "AVG(@.x - ?.m)",
             "AVG(@.x)",
             "AVG(-@.id)",
             "AVG(@.m)",
@@ -192,6 +193,7 @@ fn an_aggregate_of_a_value_of_both_inputs_has_two_steps() {
     let calls = [
         "SUM(a.x * b.x), AVG(b.x * a.id)",
         "SUM(a.m * b.m), AVG(a.x * b.m), COUNT(a.x * b.x)",
+        "SUM(b.x - a.x), AVG(a.x - b.id), AVG(a.m + b.x), SUM(a.id - b.m), COUNT(a.x + b.x)",
         "MIN(a.x - b.x), MAX(a.x - b.x), MIN(b.m - a.x), MAX(a.x + b.id)",
         "MIN(TIMESTAMPDIFF(SECOND, a.ts, b.fine)), MIN(TIMESTAMPDIFF(DAY, b.`day`, a.`day`))",
     ];
@@ -352,6 +354,40 @@ fn the_first_pair_of_a_row_is_its_nearest_partner() {
     assert!(
         !rows(&BATCH, as_written, &format!("EXPLAIN {}", queries[0])).unwrap().concat().contains("Over(")
     );
+}
+
+#[test]
+fn the_first_pairs_of_a_row_are_its_nearest_partners() {
+    let last = "SELECT id, x, m, d, items FROM u b WHERE k = a.k AND ts < a.ts ORDER BY ts DESC, id";
+    let near = "SELECT id, s FROM u b WHERE k = a.k AND ts BETWEEN a.ts AND a.ts + INTERVAL '3' SECOND ORDER BY ts, id DESC";
+    let numbered = |from: &str, over: &str| {
+        format!(
+            "SELECT * FROM (SELECT a.k, b.id, b.s, ROW_NUMBER() OVER (PARTITION BY {over}) AS n FROM {from}) WHERE n <= 3"
+        )
+    };
+    let queries = [
+        format!("SELECT a.id, b.* FROM t a, LATERAL ({last} LIMIT 3) b"),
+        format!("SELECT a.id, b.id FROM t a LEFT JOIN LATERAL ({near} LIMIT 2) b ON b.s <> a.s"),
+        format!("SELECT id, (SELECT AVG(m) FROM ({last} LIMIT 5)) FROM t a"),
+        format!("SELECT id, (SELECT x FROM ({last} LIMIT 1 OFFSET 1)) FROM t a"),
+        numbered("u b JOIN t a ON a.k = b.k AND b.ts > a.ts", "a.k ORDER BY b.ts, b.id"),
+        numbered(
+            "t a LEFT JOIN u b ON a.k = b.k AND b.ts <= a.ts AND b.ts > CAST(a.fine AS TIMESTAMP(3))",
+            "a.id ORDER BY b.ts DESC, b.id",
+        ),
+    ];
+    check(&queries, "LAST_VALUES(", &[&BATCH, &FOUR_TASKS]);
+    assert!(
+        !plan(&STREAMING, &queries[2]).unwrap().contains("LAST_VALUES(items"),
+        "an unread column is kept"
+    );
+}
+
+#[test]
+fn the_nearest_rows_may_be_far_wider_than_their_outer_rows() {
+    let query = "SELECT COUNT(*), SUM(CHAR_LENGTH(body)) FROM t a, LATERAL (
+        SELECT body FROM (SELECT ts, REPEAT('x', 5000 + CAST(id AS INT)) AS body FROM u) WHERE ts <= a.ts ORDER BY ts DESC, body LIMIT 32)";
+    check(&[query], "LAST_VALUES(", &[&BATCH, &STREAMING]);
 }
 
 #[test]

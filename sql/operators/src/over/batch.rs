@@ -20,6 +20,8 @@ use crate::state::Budget;
 const PAGE_BYTES: usize = if cfg!(test) { 24 } else { 16 << 10 };
 /// What may wait in memory however little is left.
 const BYTES_MIN: usize = if cfg!(test) { 1 << 10 } else { 4 << 20 };
+/// Results of this size are emitted with the first rows of their batch. They may be far wider than those rows.
+const RESULT_BYTES_MAX: usize = if cfg!(test) { 200 } else { 4 << 20 };
 
 enum Held {
     Memory(ChangeBatch),
@@ -95,11 +97,12 @@ impl Analyzing {
         Ok(())
     }
 
-    /// Evaluates rows until the credit is used up, or more are needed.
+    /// Evaluates rows until the credit is used up, the results are large, or more rows are needed.
     fn evaluate(&mut self) -> Result<()> {
         let (partition, mut entry) = (&mut self.partition, Vec::new());
         partition.advance(self.is_complete)?;
         while partition.credit > 0
+            && self.results.bytes() + partition.emitted.len() < RESULT_BYTES_MAX
             && let Some(Reading { rows, keys, entries }) = &mut self.reading
         {
             let [key, next] = &mut self.keys;
@@ -124,7 +127,7 @@ impl Analyzing {
         Ok(())
     }
 
-    /// Returns whether the first held batch got its results, and was emitted.
+    /// Returns whether rows of the first held batch got their results, and were emitted.
     fn emit(&mut self, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         let rows = match self.held.front() {
             None => return Ok(false),
@@ -133,7 +136,11 @@ impl Analyzing {
         };
         self.partition.credit = rows - self.results.rows();
         self.evaluate()?;
-        let batch = match self.held.pop_front_if(|_| self.partition.credit == 0) {
+        let done = self.results.rows();
+        let mut batch = match self
+            .held
+            .pop_front_if(|_| done == rows || self.results.bytes() >= RESULT_BYTES_MAX)
+        {
             None => return Ok(false),
             Some(Held::Memory(batch)) => {
                 self.held_bytes -= bytes_of(&batch);
@@ -141,7 +148,13 @@ impl Analyzing {
             }
             Some(Held::Disk(run)) => run.get(0)?.ok_or_else(|| Error::internal("a spilled batch is lost"))?,
         };
-        out.push(ChangeBatch::new(rows, [batch.columns(), &self.results.finish()?].concat())?).map(|()| true)
+        if done < rows {
+            let rest = batch.slice(done, rows - done);
+            self.held_bytes += bytes_of(&rest);
+            self.held.push_front(Held::Memory(rest));
+            batch = batch.slice(0, done);
+        }
+        out.push(ChangeBatch::new(done, [batch.columns(), &self.results.finish()?].concat())?).map(|()| true)
     }
 }
 

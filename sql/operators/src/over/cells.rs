@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use flott_schema::Result;
 use flott_types::Type;
 
-use super::entry::{put_part, take_part};
+use super::entry::{parts, put_part, take_part};
 use super::others::Other;
 use super::queue::Queue;
 use super::spec::{Analytic, Pick};
@@ -34,6 +34,13 @@ enum Kind {
     /// The values from the n-th on.
     Nth(i64, Queue),
     Last(Vec<u8>),
+    Recent {
+        limit: i64,
+        /// As parts, the latest first.
+        values: Vec<u8>,
+        /// Whether the first is that of the row whose result is next.
+        is_own: bool,
+    },
     Rank {
         is_dense: bool,
         rank: i64,
@@ -80,6 +87,16 @@ fn set(to: &mut Vec<u8>, value: &[u8]) {
     to.extend_from_slice(value);
 }
 
+/// Puts a value before the first `kept` parts, and drops the others.
+fn prepend(values: &mut Vec<u8>, value: &[u8], kept: i64) {
+    let mut dropped = &values[..];
+    (0..kept).for_each(|_| _ = take_part(&mut dropped));
+    let end = values.len() - dropped.len();
+    values.truncate(end);
+    put_part(value, values);
+    values.rotate_left(end);
+}
+
 impl Cell {
     pub fn new(function: &Analytic, argument: usize, slides: bool) -> Result<Self> {
         let kind = match *function {
@@ -87,6 +104,9 @@ impl Cell {
             Analytic::Rank { is_dense } => Kind::Rank { is_dense, rank: 0, order: Vec::new() },
             Analytic::Value { pick: Pick::Nth(n), .. } => Kind::Nth(n, Queue::default()),
             Analytic::Value { pick: Pick::Last, .. } => Kind::Last(Vec::new()),
+            Analytic::Value { pick: Pick::Recent(limit), .. } => {
+                Kind::Recent { limit, values: Vec::new(), is_own: false }
+            }
         };
         let is_distinct = matches!(function, Analytic::Aggregate(call) if call.is_distinct)
             && !matches!(kind, Kind::Other(_) | Kind::Extreme { .. });
@@ -134,6 +154,10 @@ impl Cell {
             Kind::Last(last) => {
                 set(last, value);
                 self.count = if self.slides { self.count } else { 1 };
+            }
+            Kind::Recent { limit, values, is_own } => {
+                (self.count, *is_own) = (self.count.min(*limit), true);
+                prepend(values, value, self.count - 1);
             }
             Kind::Rank { is_dense, rank, order } => {
                 if *rank == 0 || order != own_order {
@@ -194,6 +218,14 @@ impl Cell {
                         to.extend_from_slice(values.front().unwrap_or(&[NULL]))
                     }
                     Kind::Last(last) if self.count > 0 => to.extend_from_slice(last),
+                    Kind::Recent { is_own: is_own @ true, .. } => {
+                        *is_own = false;
+                        to.push(NULL);
+                    }
+                    Kind::Recent { values, .. } => {
+                        put_int(self.count, to);
+                        parts(values).for_each(|value| to.extend_from_slice(value));
+                    }
                     _ => to.push(NULL),
                 }
                 return Ok(());
@@ -211,6 +243,10 @@ impl Cell {
             Kind::SlidingFloatSum(_, sum) => sum.clear(),
             Kind::Extreme { values, .. } | Kind::Nth(_, values) => values.clear(store)?,
             Kind::Last(last) => last.clear(),
+            Kind::Recent { values, is_own, .. } => {
+                values.clear();
+                *is_own = false;
+            }
             Kind::Rank { rank, order, .. } => {
                 *rank = 0;
                 order.clear();
@@ -231,6 +267,10 @@ impl Cell {
             Kind::SlidingFloatSum(_, sum) => sum.save(to),
             Kind::Extreme { values, .. } | Kind::Nth(_, values) => values.save(to),
             Kind::Last(last) => put_part(last, to),
+            Kind::Recent { values, is_own, .. } => {
+                put_part(values, to);
+                put_int((*is_own).into(), to);
+            }
             Kind::Rank { rank, order, .. } => {
                 put_int(*rank, to);
                 put_part(order, to);
@@ -250,6 +290,10 @@ impl Cell {
             Kind::SlidingFloatSum(_, sum) => sum.load(from),
             Kind::Extreme { values, .. } | Kind::Nth(_, values) => values.load(from),
             Kind::Last(last) => set(last, take_part(from)),
+            Kind::Recent { values, is_own, .. } => {
+                set(values, take_part(from));
+                *is_own = take_int(from) != 0;
+            }
             Kind::Rank { rank, order, .. } => {
                 *rank = take_int(from);
                 set(order, take_part(from));

@@ -28,6 +28,8 @@ use crate::stateful::Stateful;
 
 /// A page's rows also take as much as its state and as the directory, which pays for copying those.
 const PAGE_BYTES: usize = if cfg!(test) { 48 } else { 1024 };
+/// A page is also full when its results take so many times the room of its rows.
+const RESULTS_FACTOR: usize = 16;
 
 /// The share of the operator's budget that input may take while it waits for its round.
 const HELD_SHARE: usize = 4;
@@ -216,7 +218,8 @@ impl Revising {
     fn add(&mut self, entry: &[u8], may_cut: bool, at: &mut usize) -> Result<()> {
         let full = PAGE_BYTES.max(self.new[0].len()).max(self.directory.firsts.len());
         let is_dropped = |this: &Self| this.is_beyond && !this.spec.retracts;
-        if may_cut && self.new[1].len() >= full && !is_dropped(self) {
+        let filled = self.new[1].len().max(self.partition.emitted.len() / RESULTS_FACTOR);
+        if may_cut && filled >= full && !is_dropped(self) {
             self.write_page(*at)?;
             self.save_state();
             *at += 1;

@@ -117,6 +117,9 @@ pub enum Pick {
     /// Counted from one.
     Nth(i64),
     Last,
+    /// For a row that the filter skips, an array of up to so many last values, the latest first. NULL for the other rows,
+    /// which would otherwise all store such an array. The frame must be [`Extent::RUNNING`].
+    Recent(i64),
 }
 
 impl Extent {

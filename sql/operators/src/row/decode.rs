@@ -195,6 +195,11 @@ impl Output {
         self.kinds.len()
     }
 
+    /// Of its encoded rows.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Adds a row whose columns are spread over `parts`.
     pub fn push(&mut self, kind: RowKind, parts: &[&[u8]]) {
         let mut columns = self.columns.iter_mut();

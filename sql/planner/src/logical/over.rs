@@ -2,7 +2,7 @@
 
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
-use flott_table::over::Pace;
+use flott_table::over::{Pace, Pick};
 use flott_types::Type;
 
 use super::op::{Aggregate, Analytic, Op, Order, Over};
@@ -25,6 +25,7 @@ impl Analytic {
         match self {
             Analytic::Aggregate(call) => call.ty.clone(),
             Analytic::RowNumber | Analytic::Rank { .. } => Type::BigInt,
+            Analytic::Value { pick: Pick::Recent(_), value, .. } => Type::Array(value.ty.clone().into()),
             Analytic::Value { value, .. } => value.ty.clone(),
         }
     }

@@ -50,6 +50,7 @@ fn describe_function(function: &mut spec::Analytic, names: &[String]) -> String 
                 Pick::Last => format!("LAST_VALUE({})", names[*column]),
                 Pick::Nth(1) => format!("FIRST_VALUE({})", names[*column]),
                 Pick::Nth(n) => format!("NTH_VALUE({}, {n})", names[*column]),
+                Pick::Recent(n) => format!("LAST_VALUES({}, {n})", names[*column]),
             };
             let filter = filter.map_or_else(String::new, |at| format!(" FILTER (WHERE {})", names[at]));
             format!("{call}{}{filter}", if *skips_nulls { "" } else { " RESPECT NULLS" })

@@ -1,6 +1,6 @@
-//! Finds the nearest row without pairing all earlier ones, where a query numbers the pairs of a join and keeps the first.
+//! Finds the nearest rows without pairing all earlier ones, where a query numbers the pairs of a join and keeps the first.
 //!
-//! A partition's first pair is also the first of its own row. So each row needs only its nearest partner.
+//! A partition's first n pairs are also among the first n of their own rows. So each row needs only its n nearest partners.
 
 use super::decorrelation::nearest_join;
 use super::properties::{join_below, replace_join_below};
@@ -12,7 +12,7 @@ use crate::settings::PlannerSettings;
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
 
 fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
-    let Op::Rank { partition, order, limit: Some(1) } = &rel.op else { return None };
+    let Op::Rank { partition, order, limit: Some(limit) } = &rel.op else { return None };
     let (mut partition, mut order) = (partition.clone(), order.clone());
     let exprs = partition.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr));
     let join = join_below(rel, &mut Vec::from_iter(exprs))?;
@@ -26,7 +26,7 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
         Some(Order { expr, ..*key })
     };
     let order = order.iter().map(own).collect::<Option<Vec<_>>>()?;
-    let joined = nearest_join(rel, join, side, &order, settings)?;
+    let joined = nearest_join(rel, join, side, (&order, *limit), settings)?;
     replace_join_below(rel, joined);
     Some(())
 }
@@ -37,7 +37,7 @@ mod tests {
     use crate::rules::testing::{batch, check, stream};
 
     #[test]
-    fn only_the_first_pair_of_one_side_s_rows_is_an_as_of_join() {
+    fn only_the_first_pairs_of_one_side_s_rows_are_an_as_of_join() {
         let query = |over: &str, limit: usize| {
             format!(
                 "SELECT * FROM (SELECT a1, d1, ROW_NUMBER() OVER ({over}) n FROM a JOIN d ON a2 = d2 AND dt <= `at`) WHERE n <= {limit}"
@@ -45,7 +45,7 @@ mod tests {
         };
         for bind in [batch, stream] {
             let cases = [
-                query("PARTITION BY a1 ORDER BY dt DESC", 2),
+                query("PARTITION BY a1 ORDER BY dt DESC", 33),
                 query("PARTITION BY a1 ORDER BY dt", 1),
                 query("PARTITION BY a1, d3 ORDER BY dt DESC", 1),
                 query("PARTITION BY a1 ORDER BY dt DESC, a3 - d3", 1),

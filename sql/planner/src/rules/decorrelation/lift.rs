@@ -222,9 +222,9 @@ impl Outer<'_> {
         order: &[Order],
         limit: Option<usize>,
     ) -> Result<Lifted> {
-        if let Some(nearest) = (own.is_empty() && limit == Some(1))
-            .then(|| self.nearest(rel, &part, order, Probes::Values))
-            .flatten()
+        let of_all = limit.filter(|_| own.is_empty());
+        if let Some(nearest) =
+            of_all.and_then(|limit| self.nearest(rel, &part, (order, limit), Probes::Values))
         {
             return Ok(nearest);
         }

@@ -69,16 +69,16 @@ pub fn running_join(
     })
 }
 
-/// The join with only the first partner of each row in an order. `reader` is the rank.
+/// The join with only the first partners of each row, by an order and up to a limit. `reader` is the rank.
 pub fn nearest_join(
     reader: &Rel,
     join: &Rel,
     side: usize,
-    order: &[Order],
+    top: (&[Order], usize),
     settings: &PlannerSettings,
 ) -> Option<Rel> {
     replaced(join, side, settings, |outer, part, kind| {
-        let mut nearest = outer.nearest(reader, part, order, kind)?;
+        let mut nearest = outer.nearest(reader, part, top, kind)?;
         nearest.columns.truncate(join.width());
         Some(nearest)
     })

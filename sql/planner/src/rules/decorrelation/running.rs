@@ -7,13 +7,17 @@
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
 use flott_table::over::{Extent, Pick};
+use flott_table::unnest::Collection;
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
 use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate};
-use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, narrowed_sum};
+use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, Unnest, narrowed_sum};
+use crate::settings::Revision;
 
 const WIDE: Type = Type::Decimal(38, 0);
+/// Each of n nearest rows is taken from a copy of all n, so the cost is quadratic in this.
+const NEAREST_MAX: usize = 32;
 
 /// What is sorted among the rows.
 #[derive(Clone, Copy, PartialEq)]
@@ -177,8 +181,21 @@ impl Outer<'_> {
         Some(merged.finished(rel, narrowed.collect::<Option<_>>()?))
     }
 
-    /// The first row of a rank whose order starts at the outer value, with its number.
-    pub fn nearest(&self, rel: &Rel, part: &Lifted, order: &[Order], kind: Probes) -> Option<Lifted> {
+    /// The first rows of a rank whose order starts at the outer value, with their numbers.
+    pub fn nearest(
+        &self,
+        rel: &Rel,
+        part: &Lifted,
+        (order, limit): (&[Order], usize),
+        kind: Probes,
+    ) -> Option<Lifted> {
+        let takes_several =
+            self.settings.avoids_pairs() && self.settings.revision >= Revision::SEVERAL_NEAREST;
+        let pick = match limit {
+            1 => Pick::Last,
+            2..=NEAREST_MAX if takes_several => Pick::Recent(limit as i64),
+            _ => return None,
+        };
         let (first, ties) = order.split_first()?;
         let (comparison, far) = self.prefix_within(rel, part, first)?;
         let ties = Vec::from_iter(ties.iter().map(|key| (self.local(part, &key.expr), key)));
@@ -202,15 +219,30 @@ impl Outer<'_> {
         };
         merged.over.order.extend(merged.values.drain(..).zip(ties).map(reversed));
         let is_row = read.last().cloned();
-        let last =
-            |value| Analytic::Value { pick: Pick::Last, value, filter: is_row.clone(), skips_nulls: false };
+        let last = |value| Analytic::Value { pick, value, filter: is_row.clone(), skips_nulls: false };
         let (mut rel, mut columns) = merged.probes(Extent::RUNNING, read.into_iter().map(last).collect());
-        let mut is_found = columns.pop()?;
+        let (mut is_found, is_outer) = (columns.pop()?, kind == Probes::Rows { is_outer: true });
+        let is_near = |far: &Comparison, value| self.substituted(&far.of(value), &merged.conditions);
+        if pick != Pick::Last {
+            // An array for each column lets the lowering prune those that nobody reads.
+            let number = Expr::column(rel.width() + 1, Type::Int);
+            let item = |array| Expr::call("$ITEM", vec![array, number.clone()]).ok();
+            columns = columns.into_iter().map(item).collect::<Option<_>>()?;
+            let on = Vec::from_iter(far.iter().filter_map(|far| Some(is_near(far, columns.pop()?))));
+            rel = rel.unnest(Unnest {
+                with_ordinality: true,
+                is_outer,
+                on,
+                ..Unnest::new(is_found, Collection::Array)
+            });
+            columns.push(number.cast(&Type::BigInt).ok()?);
+            return Some(merged.finished(rel, columns));
+        }
         if let Some(far) = &far {
             // If the nearest row is too far, all are.
-            is_found = self.substituted(&far.of(columns.pop()?), &merged.conditions);
+            is_found = is_near(far, columns.pop()?);
         }
-        if kind != (Probes::Rows { is_outer: true }) {
+        if !is_outer {
             rel = rel.filter(vec![is_found]);
         } else if far.is_some() {
             let if_found = |value: Expr| {
