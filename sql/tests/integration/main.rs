@@ -28,6 +28,7 @@ mod keys;
 mod lookups;
 mod ordered;
 mod over;
+mod overlapping;
 mod pairs;
 mod patterns;
 mod plans;

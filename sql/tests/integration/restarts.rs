@@ -29,11 +29,11 @@ const HASHMAP: Way =
     Way { name: "hashmap, 2 to 1 task", tasks: 1, more: "SET 'state.backend.type' = 'hashmap';", ..ROCKSDB };
 
 /// Each gives two integers and a string.
-const QUERIES: [&str; 29] = [
+const QUERIES: [&str; 30] = [
     "SELECT k, SUM(n) + AVG(n), MAX(s) FROM t GROUP BY k",
     "SELECT COUNT(DISTINCT k), COUNT(DISTINCT n) FILTER (WHERE k < 20), s FROM t GROUP BY s",
     "SELECT MOD(total, 7), MIN(total), MAX(s) FROM totals GROUP BY MOD(total, 7)",
-    "SELECT SECOND(window_end), COUNT(DISTINCT k) + SUM(n), s
+    "SELECT SECOND(window_end), COUNT(DISTINCT k) + SUM(n) + SUM(DISTINCT k), s
      FROM TABLE(HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '7' SECOND, INTERVAL '35' SECOND))
      GROUP BY s, window_start, window_end",
     "SELECT k, SUM(n), CAST(window_end AS STRING)
@@ -78,6 +78,7 @@ const QUERIES: [&str; 29] = [
      WHERE EXISTS (SELECT * FROM t c WHERE c.k = a.k AND c.n > a.n)",
     "SELECT a.k, COUNT(DISTINCT b.k) + MAX(c.id), 'funnel' FROM t a
      LEFT JOIN t b ON a.k = b.k AND b.n < a.n - 700 LEFT JOIN t c ON b.k = c.k AND c.id < b.id GROUP BY a.k",
+    "SELECT a.id, b.n, b.s FROM t a, LATERAL (SELECT n, s FROM t WHERE k = a.k AND ts < a.ts ORDER BY ts DESC LIMIT 3) b",
 ];
 
 /// A query, and replacements in it after which its state would mean something else.

@@ -30,6 +30,8 @@ enum Cell {
     Rows,
     Count(usize),
     Number(usize, Fold),
+    /// A sum of deltas, which need not be zero where its count is.
+    Net(usize),
     /// The n-th variable part.
     Encoded(usize),
     /// In the last variable part. The caller keeps its state.
@@ -68,6 +70,15 @@ fn add_count(value: &mut [u8], at: usize, more: i64) -> i64 {
     let count = count_at(value, at);
     value[at..at + COUNT_BYTES].copy_from_slice(&(count + more).to_le_bytes());
     count
+}
+
+/// Adds to a [`Cell::Net`]. Returns `false` on overflow.
+#[inline]
+fn add_net(value: &mut [u8], at: usize, count: i64, number: i128) -> bool {
+    add_count(value, at, count);
+    let (sum, overflows) = i128::from_le_bytes(word(value, at + COUNT_BYTES)).overflowing_add(number);
+    value[at + COUNT_BYTES..at + CELL_BYTES].copy_from_slice(&sum.to_le_bytes());
+    !overflows
 }
 
 impl Fold {
@@ -129,6 +140,17 @@ impl Accumulators {
     /// For slices and sessions, where DISTINCT calls are open too.
     pub fn merging(calls: &[Call]) -> Self {
         Self::with_open(calls, false, |call| !call.function.is_basic() || call.is_distinct)
+    }
+
+    /// For slices whose DISTINCT calls get their values through [`Self::add_delta`].
+    pub fn with_deltas(calls: &[Call]) -> Self {
+        let mut accumulators = Self::new(calls, false);
+        for (call, cell) in &mut accumulators.calls {
+            if let (true, Cell::Number(at, Fold::Sum)) = (call.is_distinct, *cell) {
+                *cell = Cell::Net(at);
+            }
+        }
+        accumulators
     }
 
     fn with_open(calls: &[Call], retracts: bool, is_open: impl Fn(&Call) -> bool) -> Self {
@@ -359,20 +381,27 @@ impl Accumulators {
         rest
     }
 
-    /// Changes the result of a COUNT of values, without adding a row.
-    pub(crate) fn add_to_count(&self, value: &mut Vec<u8>, call: usize, more: i64) {
+    /// Adds a value to a DISTINCT call, or with the sign -1 takes it away, without adding a row. A count ignores the `number`.
+    pub(crate) fn add_delta(&self, value: &mut Vec<u8>, call: usize, sign: i64, number: i128) -> Result<()> {
         if value.is_empty() {
             value.extend_from_slice(&self.empty);
         }
-        if let Cell::Count(at) = self.calls[call].1 {
-            add_count(value, at, more);
+        match self.calls[call] {
+            (_, Cell::Count(at)) => _ = add_count(value, at, sign),
+            (ref call, Cell::Net(at)) if !add_net(value, at, sign, i128::from(sign) * number) => {
+                return Err(overflow(call));
+            }
+            _ => {}
         }
+        Ok(())
     }
 
-    pub(crate) fn clear_distinct_counts(&self, value: &mut [u8]) {
+    pub(crate) fn clear_deltas(&self, value: &mut [u8]) {
         for (call, cell) in &self.calls {
-            if let (true, Cell::Count(at)) = (call.is_distinct, *cell) {
-                value[at..at + COUNT_BYTES].fill(0);
+            match *cell {
+                Cell::Count(at) if call.is_distinct => value[at..at + COUNT_BYTES].fill(0),
+                Cell::Net(at) => value[at..at + CELL_BYTES].fill(0),
+                _ => {}
             }
         }
     }
@@ -402,6 +431,12 @@ impl Accumulators {
                         return Err(overflow(call));
                     }
                 }
+                Cell::Net(at) => {
+                    let number = i128::from_le_bytes(word(other, at + COUNT_BYTES));
+                    add_net(value, at, count_at(other, at), number)
+                        .then_some(())
+                        .ok_or_else(|| overflow(call))?;
+                }
                 Cell::Encoded(part) => match self.part(other, part).1 {
                     [] => {}
                     mut encoded => self.offer(value, part, call, take_bytes(&mut encoded)),
@@ -422,7 +457,7 @@ impl Accumulators {
                 },
                 Cell::Rows => put_int(Self::rows(value), to),
                 Cell::Count(at) => put_int(count_at(value, at), to),
-                Cell::Number(at, _) => match count_at(value, at) {
+                Cell::Number(at, _) | Cell::Net(at) => match count_at(value, at) {
                     ..=0 => to.push(NULL),
                     count => put_number(call, count, i128::from_le_bytes(word(value, at + COUNT_BYTES)), to)
                         .ok_or_else(|| overflow(call))?,

@@ -1,7 +1,8 @@
-//! `COUNT(DISTINCT ..)` over windows that overlap, at one lookup for each row.
+//! Distinct counts and sums over windows that overlap, at one lookup for each row.
 //!
 //! A value remembers the runs of windows in which it counts. A row that covers further windows adds one to the count at the
 //! first of them, and subtracts one after the last. A window's count is the sum of the deltas up to its end.
+//! `SUM` and `AVG` of exact numbers add and subtract the value too.
 
 use std::ops::Range;
 
@@ -13,9 +14,9 @@ use flott_schema::Result;
 
 use super::grid::Grid;
 use super::sliced::{Sliced, log};
-use crate::aggregate::Accumulators;
-use crate::row::Encoder;
+use crate::aggregate::{Accumulators, Function};
 use crate::row::token::{pairs, put_int, take_int};
+use crate::row::{Encoder, Values};
 use crate::state::{Budget, Deadlines, KeyList, Keys, RecordTable, TimeLog};
 
 /// The end of its first window and that of the window after its last, as little-endian integers.
@@ -28,28 +29,33 @@ fn ends(run: &Run) -> Range<i64> {
 
 /// Adds windows to sorted runs, and calls `gained` for those that were in none.
 #[inline]
-fn cover(stored: &mut Vec<u8>, wanted: Range<i64>, mut gained: impl FnMut(Range<i64>)) {
+fn cover(
+    stored: &mut Vec<u8>,
+    wanted: Range<i64>,
+    mut gained: impl FnMut(Range<i64>) -> Result<()>,
+) -> Result<()> {
     let runs: &[Run] = stored.as_chunks().0;
     let first = runs.partition_point(|run| ends(run).end < wanted.start);
     let (mut whole, mut next, mut last) = (wanted.clone(), wanted.start, first);
     for run in runs[first..].iter().map(ends).take_while(|run| run.start <= wanted.end) {
         if next < run.start {
-            gained(next..run.start);
+            gained(next..run.start)?;
         }
         (whole, next, last) = (whole.start.min(run.start)..whole.end.max(run.end), run.end, last + 1);
     }
     if next < wanted.end {
-        gained(next..wanted.end);
+        gained(next..wanted.end)?;
     }
     let run = [whole.start, whole.end].map(i64::to_le_bytes);
     stored.splice(first * size_of::<Run>()..last * size_of::<Run>(), run.as_flattened().iter().copied());
+    Ok(())
 }
 
 pub struct DistinctValues {
     grid: Grid,
     keys: usize,
-    /// The position and the column of each DISTINCT call.
-    calls: Vec<(usize, usize)>,
+    /// The position and the column of each DISTINCT call, and whether it sums the values.
+    calls: Vec<(usize, usize, bool)>,
     /// The runs, by key, call and value.
     seen: RecordTable,
     expiry: Deadlines,
@@ -65,7 +71,9 @@ impl DistinctValues {
         Ok(DistinctValues {
             grid: spec.grid,
             keys: spec.keys,
-            calls: distinct.filter_map(|(at, call)| Some((at, call.argument?))).collect(),
+            calls: distinct
+                .filter_map(|(at, call)| Some((at, call.argument?, call.function != Function::Count)))
+                .collect(),
             seen: RecordTable::open(ctx, "distinct-runs", &Budget::default())?,
             expiry: Deadlines::bundling(ctx, "distinct-runs")?,
             fresh: RecordTable::default(),
@@ -89,7 +97,7 @@ impl DistinctValues {
     ) -> Result<()> {
         let (keys, grid, mut key) = (Keys::of(batch, self.keys, ctx)?, self.grid, Vec::new());
         self.fresh.begin()?;
-        for &(call, column) in &self.calls {
+        for &(call, column, sums) in &self.calls {
             let mask = std::mem::replace(&mut masks[call], BooleanBuffer::new_unset(batch.len()));
             let (values, mut list) = (Encoder::of_keys([&batch.columns()[column]]), KeyList::default());
             for row in mask.set_indices() {
@@ -102,6 +110,7 @@ impl DistinctValues {
             self.seen.begin()?;
             let slots = self.seen.touch_all(&list);
             self.seen.fetch()?;
+            let numbers = sums.then(|| Values::of(&batch.columns()[column], false));
             for (row, slot) in mask.set_indices().zip(slots) {
                 let wanted = slices[row]..grid.last_end(slices[row] - 1) + grid.step;
                 match self.seen.get(slot).2.last_chunk().map(ends) {
@@ -109,15 +118,21 @@ impl DistinctValues {
                     Some(_) => {}
                     None => self.expiry.set(&self.seen, slot, wanted.end - grid.step - 1)?,
                 }
+                let number = match &numbers {
+                    Some(Values::Integers(numbers)) => numbers[row].into(),
+                    Some(Values::Decimals(numbers)) => numbers[row],
+                    _ => 0,
+                };
                 cover(self.seen.value_mut(slot), wanted, |gained| {
-                    for (end, delta) in [(gained.start, 1), (gained.end, -1)] {
+                    for (end, sign) in [(gained.start, 1), (gained.end, -1)] {
                         key.clear();
                         put_int(end, &mut key);
                         keys.encoder.put(row, &mut key);
                         let slot = self.fresh.touch(keys.group(row), &key);
-                        accumulators.add_to_count(self.fresh.value_mut(slot), call, delta);
+                        accumulators.add_delta(self.fresh.value_mut(slot), call, sign, number)?;
                     }
-                });
+                    Ok(())
+                })?;
             }
         }
         Ok(())
@@ -140,7 +155,7 @@ impl DistinctValues {
         })
     }
 
-    /// Visits the key and the counts of each group of a window. The next window's counts become one delta, so nothing
+    /// Visits the key and the results of each group of a window. The next window's results become one delta, so nothing
     /// is left after a key's last window.
     pub fn fire(
         &mut self,
@@ -196,26 +211,28 @@ mod tests {
 
     use super::super::{CountingDistinct, Shift};
     use super::*;
-    use crate::aggregate::{Call, Function};
+    use crate::aggregate::Call;
     use crate::state::Ttl;
     use crate::testing::{BACKENDS, Driven, Random};
 
-    /// The distinct values and the rows of each key, over a key, a value and a time.
+    /// The count and the sum of the distinct values, and the rows of each key, over a key, a value and a time.
     fn spec(grid: Grid) -> CountingDistinct {
-        let count = |is_distinct| Call {
-            function: Function::Count,
+        let call = |function, is_distinct| Call {
+            function,
             argument: Some(1),
             argument_type: Type::BigInt,
             is_distinct,
             filter: None,
             text: String::new(),
         };
-        let (calls, output) = (vec![count(true), count(false)], vec![Type::BigInt; 6]);
+        let calls =
+            vec![call(Function::Count, true), call(Function::Sum, true), call(Function::Count, false)];
+        let output = vec![Type::BigInt; 7];
         CountingDistinct(Sliced { keys: 1, calls, grid, time: Some(2), shift: Shift::NONE, output })
     }
 
     #[test]
-    fn counts_survive_disorder_late_rows_restores_and_spills() {
+    fn counts_and_sums_survive_disorder_late_rows_restores_and_spills() {
         for seed in 0..48 {
             let mut random = Random(seed);
             let step = 1 + random.below(9) as i64;
@@ -243,8 +260,9 @@ mod tests {
             }
             found.extend(driven.signal(Signal::Watermark(10_000)));
             let line = |((key, end), values): (&(usize, i64), &Vec<usize>)| {
-                let distinct = BTreeSet::from_iter(values).len();
-                format!("+I {key} {distinct} {} {} {end} {}", values.len(), grid.start_of(*end), end - 1)
+                let distinct = BTreeSet::from_iter(values.iter().copied());
+                let (count, sum) = (distinct.len(), distinct.iter().sum::<usize>());
+                format!("+I {key} {count} {sum} {} {} {end} {}", values.len(), grid.start_of(*end), end - 1)
             };
             let mut wanted = Vec::from_iter(windows.iter().map(line));
             wanted.sort();

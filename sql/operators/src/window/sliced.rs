@@ -48,7 +48,8 @@ pub struct Sliced {
     pub output: Vec<Type>,
 }
 
-/// A [`Sliced`] whose DISTINCT calls are all counts. Their values are rows of a table, and no part of a slice.
+/// A [`Sliced`] whose DISTINCT calls are counts, or sums and averages of exact numbers. Their values are rows of a table, and no
+/// part of a slice.
 #[derive(Debug)]
 pub struct CountingDistinct(pub Sliced);
 
@@ -91,7 +92,7 @@ impl Spec for CountingDistinct {
     fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         self.0.start(
             ctx,
-            Accumulators::new(&self.0.calls, false),
+            Accumulators::with_deltas(&self.0.calls),
             Some(DistinctValues::open(ctx, &self.0)?),
             None,
         )
@@ -257,10 +258,10 @@ impl Slicing {
             self.output.emit(RowKind::Insert, &[key, results, window], out)?;
             match &self.distinct {
                 _ if !carries => Ok(()),
-                // Distinct counts come from their deltas again.
+                // Distinct results come from their deltas again.
                 Some(_) => {
                     value.clone_into(carried);
-                    self.accumulators.clear_distinct_counts(carried);
+                    self.accumulators.clear_deltas(carried);
                     log(&mut self.slices, group, end, key, carried)
                 }
                 None => log(&mut self.slices, group, end, key, value),

@@ -16,7 +16,7 @@ impl Sliced {
     /// `counts_distinct` says whether it is that of a [`CountingDistinct`](super::CountingDistinct).
     pub fn view(&self, counts_distinct: bool) -> View {
         let accumulators = if counts_distinct {
-            Accumulators::new(&self.calls, false)
+            Accumulators::with_deltas(&self.calls)
         } else {
             Accumulators::merging(&self.calls)
         };

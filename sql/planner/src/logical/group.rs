@@ -81,13 +81,19 @@ impl Rel {
         (needs_clock || calls.iter().all(Aggregate::merges_cheaply)).then_some(window)
     }
 
-    /// The same for windows that overlap, if some calls are distinct counts.
-    pub fn counted_window(&self, keys: &[Expr], calls: &[Aggregate]) -> Option<&Window> {
+    /// The same for windows that overlap, if some calls are distinct counts. `with_sums`: or distinct sums of exact numbers.
+    pub fn counted_window(&self, keys: &[Expr], calls: &[Aggregate], with_sums: bool) -> Option<&Window> {
         let window = self.grouped_window(keys, calls)?;
+        let has_deltas = |call: &Aggregate| match (call.function, &call.argument) {
+            (Function::Sum | Function::Avg, Some(value)) => {
+                with_sums && (value.ty.is_integer() || matches!(value.ty, Type::Decimal(..)))
+            }
+            (function, _) => function == Function::Count,
+        };
         let counts = window.overlaps()
             && !(window.is_processing_time && self.is_bounded)
             && calls.iter().any(|call| call.is_distinct)
-            && calls.iter().all(|call| call.merges_cheaply() || call.function == Function::Count);
+            && calls.iter().all(|call| call.merges_cheaply() || has_deltas(call));
         counts.then_some(window)
     }
 

@@ -15,6 +15,7 @@ use super::node::{Node, State, Step};
 use super::operator::Operator;
 use crate::exprs::{ExprExt, intern};
 use crate::logical::{Aggregate, Op, Rel, Role, Window, Windowing};
+use crate::settings::Revision;
 
 /// Without slices a row is copied for each of its windows.
 const COPIES_MAX: i64 = 1440;
@@ -123,8 +124,10 @@ impl Lowering<'_> {
         needed: &[usize],
         with_before: bool,
     ) -> Result<Node> {
-        let counted =
-            rel.inputs[0].counted_window(all_keys, all_calls).filter(|_| self.settings.slices_all_windows());
+        let with_sums = self.settings.revision >= Revision::SLICES_DISTINCT_SUMS;
+        let counted = rel.inputs[0]
+            .counted_window(all_keys, all_calls, with_sums)
+            .filter(|_| self.settings.slices_all_windows());
         let fused = counted
             .or(rel.inputs[0].fused_window(all_keys, all_calls))
             .filter(|window| window.is_processing_time || !self.settings.without_rules);
