@@ -35,6 +35,8 @@ QUERIES = [
         "even",
         f"SELECT MOD(k, 20) AS k, SUM(n) AS n FROM {DAY_BY_MINUTE} GROUP BY MOD(k, 20), {BOUNDS}",
     ),
+    ("a percentile of such a day", "even", f"SELECT PERCENTILE(n, 0.99) AS n FROM {DAY_BY_MINUTE} GROUP BY {BOUNDS}"),
+    ("a distinct sum of such a day", "even", f"SELECT SUM(DISTINCT n) AS n FROM {DAY_BY_MINUTE} GROUP BY {BOUNDS}"),
     (
         "the three largest rows of such a day",
         "even",
@@ -62,6 +64,7 @@ QUERIES = [
     ("a subquery that sums all earlier rows, with a hot key", "hot", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
     ("the same in batch mode", "batch", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
     ("a subquery for the last earlier row, with a hot key", "hot", f"SELECT k, ({LAST}) AS n FROM t0 a"),
+    ("the same for the last three", "hot", f"SELECT a.k, b.n FROM t0 a, LATERAL (SELECT n {EARLIER} ORDER BY ts DESC LIMIT 3) b"),
     (
         "the largest row of each key by a left join, with a hot key",
         "hot",
@@ -110,6 +113,7 @@ QUERIES = [
     ),
     ("the same for an average of the other rows", "batch", "SELECT k, (SELECT AVG(n) FROM t0 WHERE k = a.k AND ts <> a.ts) AS n FROM t0 a"),
     ("the same for a sum of products", "batch", f"SELECT a.k, SUM(a.n * b.n) AS n FROM {PAIRS} GROUP BY a.k"),
+    ("the same for an average of differences", "batch", f"SELECT a.k, AVG(b.n - a.n) AS n FROM {PAIRS} GROUP BY a.k"),
     (
         "the same for the time to the next row",
         "batch",
