@@ -146,6 +146,38 @@ fn by_default_another_key_stops_the_job_before_a_row_is_overwritten() {
     assert_eq!(pipeline.target.rows("t", "*").unwrap(), ["1|2|3"]);
 }
 
+/// A commit that waits for a synchronous standby is in the log, and not yet in the catalog.
+#[test]
+fn another_key_that_queries_do_not_see_yet_overwrites_no_row() {
+    let Some((server, target)) = Product::Postgres.own("").zip(Product::Postgres.database()) else { return };
+    let source = server.database();
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, a INT); INSERT INTO t VALUES (1, 2); ALTER SYSTEM SET synchronous_commit = local");
+    let standbys = |names: &str| {
+        source
+            .run(&format!("ALTER SYSTEM SET synchronous_standby_names = '{names}'; SELECT pg_reload_conf()"));
+        eventually(|| source.value("SHOW synchronous_standby_names"), names);
+    };
+    let mut pipeline = Pipeline::new(&source, &Target::Jdbc(target), "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    standbys("absent");
+    let rows = || pipeline.target.rows("t", "*").unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            source.run(
+                "SET synchronous_commit = on; BEGIN; ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, a);
+                 INSERT INTO t VALUES (1, 5); COMMIT",
+            )
+        });
+        let waits =
+            "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'SELECT EXISTS (SELECT FROM pg_locks %'";
+        eventually(|| source.value(waits) == "1" || rows() != ["1|2"], true);
+        standbys("");
+    });
+    pipeline.wait_for("cannot be written by the key");
+    assert_eq!(rows(), ["1|2"]);
+}
+
 #[test]
 fn a_topic_loses_the_values_of_a_column_that_is_dropped_and_later_added() {
     let Some((source, broker)) = Product::Postgres.database().zip(kafka::broker()) else { return };

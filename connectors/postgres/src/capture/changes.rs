@@ -16,6 +16,7 @@ use super::pgoutput::{Cell, Message, Old, Parser, Relation, Row};
 use super::progress::{Attribute, Captured, Fingerprint, Lsn, Position, Progress};
 use super::reselect::{Reselected, reselect};
 use super::slot::START_ANEW;
+use super::unseen::await_ddl;
 use crate::client::{Connection, quote_name};
 
 /// A table that the stream has described.
@@ -189,7 +190,10 @@ impl<'a> Changes<'a> {
     }
 
     fn describe(&mut self, relation: Relation, before: Option<u32>) -> Result<()> {
-        // The server describes a table again after any DDL on it.
+        // The server describes a table again after any DDL on it. A pipeline then reads the catalog, for the table's key.
+        if let Some(own) = self.transaction.filter(|_| self.capture.tables[0].follower.is_some()) {
+            await_ddl(&mut self.control, self.capture.output.stop(), own.id, relation.oid)?;
+        }
         self.capture.tables[0].report(|| Event::Altered);
         let is_own = |table: &Captured| table.oid == relation.oid && !table.is_left_out();
         let before = before.filter(|_| !self.catalog.tables.contains_key(&relation.oid));

@@ -3,19 +3,14 @@
 //! Once queries see the update, the table has either those values or later ones. In the second case, and if the row is
 //! gone, the log has a later change of the key. The last change always finds its own values, so a copy ends equal.
 
-use std::time::{Duration, Instant};
-
 use flott_connector_base::retry::{Stop, transient};
 use flott_schema::Result;
 
 use super::catalog::Found;
 use super::layout::Layout;
 use super::pgoutput::{Cell, Row};
-use super::progress::Visibility;
+use super::unseen::{once_seen, sees};
 use crate::client::{Connection, quote_literal, quote_name};
-
-/// How long a commit may be in the log before queries see it. The stream is not answered meanwhile.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 pub enum Reselected {
     /// The message and the cells of the whole row.
@@ -36,30 +31,20 @@ pub fn reselect(
 ) -> Result<Reselected> {
     let Some(sql) = query(table, layout, row, lacking) else { return Ok(Reselected::Unknown) };
     let replaced = || transient(format!("the table {} was dropped or renamed", layout.origin));
-    let started = Instant::now();
-    loop {
+    once_seen(control, stop, transaction, |control| {
         let mut found = match control.query(&sql) {
             Err(_) if control.last_error().is_some_and(|error| error.code == "42P01") => Err(replaced()),
             found => found,
         }?;
         let only = found.pop().filter(|_| found.is_empty());
         let Some([Some(snapshot), Some(oid), values @ ..]) = only.as_deref() else {
-            return Ok(Reselected::Unknown);
+            return Ok(Some(Reselected::Unknown));
         };
         if oid.parse() != Ok(table.oid) {
             return Err(replaced());
         }
-        if Visibility::parse(snapshot).is_some_and(|snapshot| snapshot.sees(transaction)) {
-            return Ok(completed(row, lacking, values));
-        }
-        if started.elapsed() > PATIENCE {
-            return Err(transient(format!(
-                "{} has logged the transaction {transaction}, but queries do not see it; check its synchronous standbys",
-                control.server()
-            )));
-        }
-        stop.sleep((started.elapsed() / 4).clamp(Duration::from_millis(1), Duration::from_millis(200)))?;
-    }
+        Ok(sees(snapshot, transaction).then(|| completed(row, lacking, values)))
+    })
 }
 
 /// One statement, so that the snapshot is the one in which the values are read.
