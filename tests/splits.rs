@@ -148,17 +148,31 @@ fn run(program: Program) -> std::thread::JoinHandle<flott::Result<flott::JobResu
 
 #[test]
 fn a_partition_that_is_read_later_is_not_late() {
+    read_one_partition_later(&StreamEnv::new());
+}
+
+#[test]
+fn partitions_have_their_own_watermarks_without_chaining() {
+    read_one_partition_later(StreamEnv::new().disable_operator_chaining());
+}
+
+fn read_one_partition_later(env: &StreamEnv) {
     let (log, sums) = (Log::default(), Collected::new());
     append(&log, 0, 0, LENGTH);
     log.append(1, []);
-    let job = run(counting(&log, WatermarkStrategy::monotonous(), &sums));
+    let job = run(counting_in(env, &log, WatermarkStrategy::monotonous(), &sums));
     until("the first is read", || log.read_of(0) == LENGTH);
     // More than the watermark interval.
     std::thread::sleep(Duration::from_millis(50));
     append(&log, 1, 0, LENGTH);
+    let fired = std::cell::RefCell::new(Vec::new());
+    until("a window fires", || {
+        fired.borrow_mut().extend(sums.take());
+        !fired.borrow().is_empty()
+    });
     log.close();
     job.join().unwrap().unwrap();
-    let mut sums = sums.take();
+    let mut sums = [fired.take(), sums.take()].concat();
     sums.sort();
     assert_eq!(sums, [(0, 1_000), (0, 1_000), (1, 1_000), (1, 1_000)]);
 }

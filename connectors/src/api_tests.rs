@@ -31,7 +31,7 @@ fn run(env: &StreamEnv) -> Result<()> {
         loop {
             match task.read(&mut cx)? {
                 Poll::Ready(Read::Ended) => break,
-                Poll::Ready(Read::NeedsSplit) => match enumerator.next_split(0)? {
+                Poll::Ready(Read::NeedsSplit) => match enumerator.next_split(0, &task.question())? {
                     Assignment::Split(split) => task.add_split(Some(&split))?,
                     Assignment::NoMore => task.add_split(None)?,
                     Assignment::Later(_) => panic!("a bounded source asks to wait"),

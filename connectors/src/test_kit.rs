@@ -173,7 +173,7 @@ impl<S: Source> Driver<S> {
                 self.readers[reader] = None;
                 Turn::Ended
             }
-            Poll::Ready(None) => match self.enumerator.next_split(reader as u32)? {
+            Poll::Ready(None) => match self.enumerator.next_split(reader as u32, &Default::default())? {
                 Assignment::Split(bytes) => {
                     running.add_split(decode_value(&bytes)?)?;
                     Turn::GotSplit

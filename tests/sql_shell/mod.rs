@@ -1,6 +1,7 @@
 //! `flott sql`, as users run it.
 
 mod cluster;
+mod event_time;
 mod files;
 mod functions;
 mod older_scripts;

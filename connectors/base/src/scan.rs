@@ -212,6 +212,10 @@ impl SplitEnumerator for Parts {
         Ok(parts.pop_front().map_or(Assignment::NoMore, Assignment::Split))
     }
 
+    fn reports_backlog() -> bool {
+        true
+    }
+
     fn snapshot(&self) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         encode_value(&self.unassigned, &mut bytes).map(|()| bytes)

@@ -15,7 +15,9 @@ use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
+use flott_dataflow::source::{
+    Assignment, Backlog, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator,
+};
 use flott_schema::{Context as _, Error, Result};
 use flott_types::connector::{Lookup, PartitionFilter, Scan, ScanRequest};
 use flott_types::pushdown::{Condition, Pushdown};
@@ -194,7 +196,12 @@ impl Source for Listed {
     }
 
     fn enumerator(&self, _parallelism: u32) -> Result<Enumerator> {
-        Ok(Enumerator { source: self.clone(), state: State::default(), due: Instant::now() })
+        Ok(Enumerator {
+            source: self.clone(),
+            state: State::default(),
+            due: Instant::now(),
+            backlog: Backlog::default(),
+        })
     }
 
     fn reader(&self, ctx: &OperatorContext) -> Result<Reader> {
@@ -220,6 +227,7 @@ pub struct Enumerator {
     source: Listed,
     state: State,
     due: Instant,
+    backlog: Backlog,
 }
 
 impl Enumerator {
@@ -284,6 +292,7 @@ impl SplitEnumerator for Enumerator {
             } else if let Some((origin, location)) = self.state.partitions.pop_front() {
                 self.list_files(origin, Path::new(&location))?;
             } else if let Follow::Partitions(interval) | Follow::Files(interval) = self.source.follow {
+                self.backlog.drains += 1;
                 if self.due >= start {
                     return Ok(Assignment::Later((self.due - start).as_millis().max(1) as u64));
                 }
@@ -295,6 +304,14 @@ impl SplitEnumerator for Enumerator {
                 self.list_partitions()?;
             }
         }
+    }
+
+    fn reports_backlog() -> bool {
+        true
+    }
+
+    fn backlog(&self) -> Backlog {
+        self.backlog
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

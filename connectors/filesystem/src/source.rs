@@ -12,7 +12,9 @@ use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
+use flott_dataflow::source::{
+    Assignment, Backlog, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator,
+};
 use flott_formats::columns::{picked, to_decode};
 use flott_schema::{Context as _, Result};
 use flott_types::Column;
@@ -128,6 +130,14 @@ impl SplitEnumerator for Enumerator {
             self.rest = cut(decoding, split, SHARED_SPLIT_BYTES);
         }
         Ok(next)
+    }
+
+    fn reports_backlog() -> bool {
+        true
+    }
+
+    fn backlog(&self) -> Backlog {
+        self.files.backlog()
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

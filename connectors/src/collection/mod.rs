@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 use flott_dataflow::batch::{Batch, NO_TIMESTAMP, Record};
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
+use flott_dataflow::source::{
+    Assignment, Backlog, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator,
+};
 use flott_schema::{Error, Result};
 
 /// Maximum records per split: one batch, or a few.
@@ -108,6 +110,14 @@ impl<T: Send + 'static> SplitEnumerator for CollectionEnumerator<T> {
             records: self.records.drain(..count).collect(),
             timestamps: self.timestamps.drain(..timestamps).collect(),
         }))
+    }
+
+    fn reports_backlog() -> bool {
+        true
+    }
+
+    fn backlog(&self) -> Backlog {
+        Backlog::ORDERED
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::notices;
-use flott_dataflow::source::{Assignment, SplitEnumerator};
+use flott_dataflow::source::{Assignment, Backlog, SplitEnumerator};
 use flott_schema::Result;
 
 use super::compression::Compression;
@@ -27,6 +27,7 @@ pub struct FileEnumerator {
     files: std::vec::IntoIter<FileEntry>,
     cutter: Option<SplitCutter>,
     watch: Option<Watch>,
+    backlog: Backlog,
     /// Whether skipped files have been reported.
     has_told: bool,
 }
@@ -71,12 +72,19 @@ impl FileEnumerator {
             files,
             cutter: None,
             watch,
+            backlog: Backlog::default(),
             has_told: false,
         };
         if enumerator.watch.is_none() {
-            enumerator.files = enumerator.list()?.into_iter();
+            let files = enumerator.list()?;
+            enumerator.begin(files);
         }
         Ok(enumerator)
+    }
+
+    fn begin(&mut self, files: Vec<FileEntry>) {
+        self.backlog.is_ordered = with_content(&files) <= 1;
+        self.files = files.into_iter();
     }
 
     /// Lists the current files. Reports skipped files once.
@@ -126,6 +134,10 @@ impl FileEnumerator {
     }
 }
 
+fn with_content(files: &[FileEntry]) -> usize {
+    files.iter().filter(|file| file.length > 0).count()
+}
+
 /// The unassigned input, and the known files of a watched folder.
 #[derive(Serialize, Deserialize)]
 struct FileEnumeratorState {
@@ -167,13 +179,14 @@ impl SplitEnumerator for FileEnumerator {
             return Ok(Assignment::Split(split));
         }
         let Some(due) = self.watch.as_ref().map(|watch| watch.due) else { return Ok(Assignment::NoMore) };
+        self.backlog.drains += 1;
         let now = Instant::now();
         if now >= due {
             let listed = self.list()?;
             if let Some(watch) = &mut self.watch {
                 watch.due = now + watch.interval;
-                self.files =
-                    watch.new_files(listed, |folder| self.folders.reaches(&self.root, folder)).into_iter();
+                let files = watch.new_files(listed, |folder| self.folders.reaches(&self.root, folder));
+                self.begin(files);
             }
             if let Some(split) = self.next_known() {
                 return Ok(Assignment::Split(split));
@@ -181,6 +194,14 @@ impl SplitEnumerator for FileEnumerator {
         }
         let due = self.watch.as_ref().map_or(now, |watch| watch.due);
         Ok(Assignment::Later(due.duration_since(now).as_millis().max(1) as u64))
+    }
+
+    fn reports_backlog() -> bool {
+        true
+    }
+
+    fn backlog(&self) -> Backlog {
+        self.backlog
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {
@@ -193,6 +214,9 @@ impl SplitEnumerator for FileEnumerator {
         let FileEnumeratorState { cutter, mut files, seen } = decode_value(state)?;
         // Older snapshots have them in the order of their bytes.
         sort(&mut files);
+        let is_one_file =
+            if self.watch.is_some() { with_content(&seen) <= 1 } else { self.backlog.is_ordered };
+        self.backlog.is_ordered = is_one_file && with_content(&files) + usize::from(cutter.is_some()) <= 1;
         (self.cutter, self.files) = (cutter, files.into_iter());
         if let Some(watch) = &mut self.watch {
             let seen = seen.into_iter().map(|entry| (entry.path, (entry.length, entry.modified_ns)));

@@ -50,11 +50,19 @@ fn it_ends_only_if_it_was_told_when() {
 }
 
 #[test]
+fn a_fast_reader_does_not_take_the_lane_of_a_slow_one() {
+    let mut driver = Driver::new(&Generator::new(|n| n).count(6), 2);
+    assert_eq!(Vec::from_iter(driver.try_drain(9).unwrap().into_iter().map(|(n, _)| n)), [0, 2, 4]);
+    assert_eq!(driver.try_drain_all(9).unwrap(), [1, 3, 5]);
+}
+
+#[test]
 fn a_reader_of_several_lanes_lets_none_wait_for_the_end_of_another() {
     let source = Generator::new(|n| n);
     let mut enumerator = source.enumerator(3).unwrap();
     let mut reader = source.reader(&context(0, 1)).unwrap();
-    while let Assignment::Split(lane) = enumerator.next_split(0).unwrap() {
+    for subtask in 0..3 {
+        let Assignment::Split(lane) = enumerator.next_split(subtask).unwrap() else { panic!() };
         reader.add_split(lane).unwrap();
     }
     let mut cx = Context::from_waker(Waker::noop());

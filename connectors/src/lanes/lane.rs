@@ -1,5 +1,7 @@
 //! A lane: every n-th number, and the progress through them.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use flott_dataflow::codec::{decode_value, encode_value};
@@ -39,20 +41,29 @@ pub struct LaneEnumerator {
     handed_out: u64,
     /// Total across all lanes; `None` if unbounded.
     total: Option<u64>,
+    /// The readers that have their lane. `None` after a restore, where the first to ask gets the lanes that are left.
+    #[serde(skip)]
+    served: Option<BTreeSet<u32>>,
 }
 
 impl LaneEnumerator {
     /// For the numbers `0..total`.
     pub fn new(parallelism: u32, total: Option<u64>) -> Self {
-        LaneEnumerator { lanes: u64::from(parallelism.max(1)), handed_out: 0, total }
+        LaneEnumerator {
+            lanes: u64::from(parallelism.max(1)),
+            handed_out: 0,
+            total,
+            served: Some(BTreeSet::new()),
+        }
     }
 }
 
 impl SplitEnumerator for LaneEnumerator {
     type Split = Lane;
 
-    fn next_split(&mut self, _subtask: u32) -> Result<Assignment<Lane>> {
-        if self.handed_out == self.lanes {
+    fn next_split(&mut self, subtask: u32) -> Result<Assignment<Lane>> {
+        if self.handed_out == self.lanes || self.served.as_mut().is_some_and(|served| !served.insert(subtask))
+        {
             return Ok(Assignment::NoMore);
         }
         let first = self.handed_out;

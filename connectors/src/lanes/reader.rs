@@ -4,7 +4,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use flott_dataflow::batch::Batch;
-use flott_dataflow::source::{ReadBatch, SourceReader};
+use flott_dataflow::source::{ReadBatch, SourceReader, SplitId, SplitRead};
 use flott_schema::Result;
 
 use super::lane::Lane;
@@ -42,11 +42,15 @@ pub struct Pace {
 }
 
 /// A reader of lanes. It usually has one; after scaling down it may have several, and none may wait for
-/// another to end.
+/// another to end. Each lane has its own watermark.
 pub struct LaneReader<S: LaneSource> {
     source: S,
     pace: Option<Pace>,
     lanes: Vec<OpenLane<S::Fill>>,
+    /// The lane of the last batch.
+    last: Option<SplitId>,
+    /// The lanes whose end is yet to be reported.
+    ended: Vec<SplitId>,
 }
 
 struct OpenLane<F> {
@@ -58,11 +62,11 @@ struct OpenLane<F> {
 impl<S: LaneSource> LaneReader<S> {
     /// A reader without lanes.
     pub fn new(source: S, pace: Option<Pace>) -> Self {
-        LaneReader { source, pace, lanes: Vec::new() }
+        LaneReader { source, pace, lanes: Vec::new(), last: None, ended: Vec::new() }
     }
 
     /// Reads from the due lane that is furthest behind; returns false if none is due. Batches vary in size, so lanes
-    /// that took turns would drift apart, and the watermark of one would make the other's records late.
+    /// that took turns would drift apart, and the watermark would wait for the slowest.
     fn take_turn(&mut self, batch: &mut Batch<S::Record>, max: usize, cx: &mut Context<'_>) -> Result<bool> {
         self.lanes.sort_by_key(|open| (open.lane.done, open.lane.first));
         for turn in 0..self.lanes.len() {
@@ -77,7 +81,9 @@ impl<S: LaneSource> LaneReader<S> {
             };
             let made = if count == 0 { 0 } else { open.fill.fill(&open.lane, count as usize, batch)? };
             open.lane.done += made as u64;
+            self.last = Some(SplitId(open.lane.first));
             if made == 0 || open.lane.remaining() == 0 {
+                self.ended.extend(self.last);
                 self.lanes.remove(turn);
             }
             return Ok(true);
@@ -112,6 +118,22 @@ impl<S: LaneSource> SourceReader for LaneReader<S> {
         }
         cx.waker().wake_by_ref();
         Ok(Poll::Pending)
+    }
+
+    fn read_split(&mut self, max_records: usize, cx: &mut Context<'_>) -> Result<Poll<SplitRead<S::Record>>> {
+        if let Some(lane) = self.ended.pop() {
+            return Ok(Poll::Ready(SplitRead::SplitEnded(lane)));
+        }
+        let read = self.read(max_records, cx)?;
+        Ok(read.map(|batch| batch.map_or(SplitRead::AllRead, |batch| SplitRead::Batch(self.last, batch))))
+    }
+
+    fn split_id(&self, lane: &Lane) -> Option<SplitId> {
+        Some(SplitId(lane.first))
+    }
+
+    fn interleaves_splits(&self) -> bool {
+        true
     }
 
     fn snapshot(&self) -> Vec<Lane> {

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use flott_dataflow::batch::{Batch, Record};
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
+use flott_dataflow::source::{
+    Assignment, Backlog, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator,
+};
 use flott_schema::{Error, Result};
 
 /// Maximum numbers per split.
@@ -144,6 +146,14 @@ impl<N: Number> SplitEnumerator for SequenceEnumerator<N> {
             next: rest.next,
             last: rest.next.ahead(self.split_numbers - 1),
         }))
+    }
+
+    fn reports_backlog() -> bool {
+        true
+    }
+
+    fn backlog(&self) -> Backlog {
+        Backlog::ORDERED
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

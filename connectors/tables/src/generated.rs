@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Context;
+use std::task::{Context, Poll};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flott_connectors::lanes::{Lane, LaneEnumerator, LaneFill, LaneReader, LaneSource, Pace};
@@ -11,7 +11,9 @@ use flott_dataflow::batch::Batch;
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
+use flott_dataflow::source::{
+    Assignment, Boundedness, Source, SourceReader, SplitEnumerator, SplitId, SplitRead,
+};
 use flott_schema::Result;
 
 /// Makes the next rows of a lane, at most as many as asked for.
@@ -118,8 +120,16 @@ impl SourceReader for Reader {
         self.lanes.add_split(lane)
     }
 
-    fn read(&mut self, max_rows: usize, cx: &mut Context<'_>) -> Result<ReadBatch<ChangeBatch>> {
-        self.lanes.read(max_rows, cx)
+    fn read_split(&mut self, max_rows: usize, cx: &mut Context<'_>) -> Result<Poll<SplitRead<ChangeBatch>>> {
+        self.lanes.read_split(max_rows, cx)
+    }
+
+    fn split_id(&self, (lane, _): &Self::Split) -> Option<SplitId> {
+        self.lanes.split_id(lane)
+    }
+
+    fn interleaves_splits(&self) -> bool {
+        self.lanes.interleaves_splits()
     }
 
     fn snapshot(&self) -> Vec<Self::Split> {

@@ -26,6 +26,7 @@ use crate::sink::CommitSettings;
 use crate::source::{Boundedness, ErasedEnumerator};
 use crate::stage::{Stage, StageBox, join_stages};
 use crate::task::Task;
+use crate::time::Unchained;
 
 /// Builds one operator inside each task of its vertex.
 pub trait NodeFactory: Send + Sync {
@@ -378,6 +379,9 @@ impl Program {
         writers: &mut dyn FnMut(usize) -> Vec<Box<dyn ChannelWriter>>,
     ) -> Result<BuiltTask> {
         let head = self.head(vertex)?;
+        if self.nodes[head].of_source {
+            task.splits.unchained.set(Some(Unchained::Timestamps));
+        }
         let mut metrics = Vec::new();
         let task = match self.build_node(head, task, writers, &mut metrics)? {
             Built::Task(task) => task,
@@ -386,6 +390,17 @@ impl Program {
         // Operators are built from the end of the chain to its head.
         metrics.reverse();
         Ok(BuiltTask { task, metrics })
+    }
+
+    /// Runs the unchained strategy `node` in the task of its source too.
+    fn watermarks_before(&self, output: StageBox, node: usize, task: &Rc<TaskContext>) -> Result<StageBox> {
+        task.splits.unchained.set(Some(Unchained::Watermarks));
+        let (name, uid) = (self.nodes[node].name.as_str().into(), self.operators[node].uid.as_str().into());
+        let ctx = OperatorContext { task: task.clone(), name, uid, metrics: Arc::default(), state: None };
+        match self.nodes[node].factory.build(&ctx, NodeOutputs { main: vec![output], sides: Vec::new() })? {
+            Built::Stage(stage) => Ok(stage),
+            Built::Task(_) => Err(Error::internal("the watermarks of a source are no stage")),
+        }
     }
 
     fn build_node(
@@ -410,7 +425,12 @@ impl Program {
                 Some(edge) => {
                     let target = self.graph.vertex(self.graph.edges[edge].target);
                     let max = target.map_or(1, |target| target.max_parallelism);
-                    upstream.output.build(task.clone(), writers(edge), max, node.buffer_timeout_ms)?
+                    let output =
+                        upstream.output.build(task.clone(), writers(edge), max, node.buffer_timeout_ms)?;
+                    match self.nodes[consumer.node].of_source {
+                        true => self.watermarks_before(output, consumer.node, task)?,
+                        false => output,
+                    }
                 }
             };
             match &upstream.port {

@@ -55,6 +55,11 @@ class FileSource(Refusing):
         self._options["source.monitor-interval"] = f"{milliseconds(discovery_interval)} ms"
         return self
 
+    def with_ordered_splits(self) -> FileSource:
+        """Flott's own: the files follow each other in event time, so watermarks need not wait for the unread ones."""
+        self._options["scan.watermark.ordered-splits"] = "true"
+        return self
+
     def process_static_file_set(self) -> FileSource:
         self._options.pop("source.monitor-interval", None)
         return self

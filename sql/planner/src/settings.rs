@@ -146,6 +146,8 @@ impl Revision {
     pub(crate) const SEVERAL_NEAREST: Revision = Revision(4);
     /// Overlapping windows are sliced also with distinct sums and averages.
     pub(crate) const SLICES_DISTINCT_SUMS: Revision = Revision(5);
+    /// A capture with a watermark turns chaining on.
+    pub(crate) const CHAINS_CAPTURES: Revision = Revision(6);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -155,7 +157,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::SLICES_DISTINCT_SUMS
+        Revision::CHAINS_CAPTURES
     }
 }
 

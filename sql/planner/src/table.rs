@@ -195,7 +195,7 @@ fn strategy(
 ) -> Result<WatermarkStrategy<ChangeBatch>> {
     let (mut idle, mut group, mut drift, mut interval) =
         (settings.idle_timeout, None, None, Duration::from_secs(1));
-    let mut is_on_event = false;
+    let (mut is_on_event, mut is_ordered) = (false, None);
     for (key, value) in options {
         let duration = || {
             parse_duration(value)
@@ -213,6 +213,13 @@ fn strategy(
                     .error(format!("option '{key}' is '{value}', but must be on-event or on-periodic"))
                     .about(key));
             }
+            "ordered-splits" => {
+                is_ordered = Some(value.to_lowercase().parse().map_err(|_| {
+                    ErrorCode::InvalidOption
+                        .error(format!("option '{key}' is '{value}', but must be true or false"))
+                        .about(key)
+                })?)
+            }
             "alignment.group" => group = Some(value),
             "alignment.max-drift" => drift = Some(duration()?),
             "alignment.update-interval" => interval = duration()?,
@@ -221,26 +228,32 @@ fn strategy(
                     .error(format!("unknown option '{key}'"))
                     .about(key)
                     .with_remedy(format!(
-                        "after {WATERMARK_OPTIONS} use idle-timeout, emit.strategy, alignment.group, \
+                        "after {WATERMARK_OPTIONS} use idle-timeout, emit.strategy, ordered-splits, alignment.group, \
                      alignment.max-drift or alignment.update-interval"
                     )));
             }
         }
     }
-    let Some(watermark) = watermark else { return Ok(WatermarkStrategy::no_watermarks()) };
+    // A watermark after each row cannot wait for other files.
+    let declared = |strategy: WatermarkStrategy<ChangeBatch>| match is_ordered.unwrap_or(is_on_event) {
+        true => strategy.with_ordered_splits(),
+        false => strategy,
+    };
+    let Some(watermark) = watermark else { return Ok(declared(WatermarkStrategy::no_watermarks())) };
     let program = Program::new(None, std::slice::from_ref(watermark), settings.zone)?;
     // The monotonous strategy subtracts one again. A strategy cannot fail; the scan reports errors.
-    let mut strategy = WatermarkStrategy::monotonous().with_timestamp(move |batch: &ChangeBatch| {
-        let max = program.run(batch, wall_clock_ms()).ok().and_then(|result| {
-            let times = result.columns()[0].as_primitive::<TimestampMillisecondType>();
-            if times.null_count() == 0 {
-                times.values().iter().copied().max()
-            } else {
-                times.iter().flatten().max()
-            }
+    let mut strategy =
+        declared(WatermarkStrategy::monotonous()).with_timestamp(move |batch: &ChangeBatch| {
+            let max = program.run(batch, wall_clock_ms()).ok().and_then(|result| {
+                let times = result.columns()[0].as_primitive::<TimestampMillisecondType>();
+                if times.null_count() == 0 {
+                    times.values().iter().copied().max()
+                } else {
+                    times.iter().flatten().max()
+                }
+            });
+            max.unwrap_or(i64::MIN).saturating_add(1)
         });
-        max.unwrap_or(i64::MIN).saturating_add(1)
-    });
     if is_on_event {
         strategy = strategy.on_each_event();
     }

@@ -194,6 +194,11 @@ fn a_second_row_of_a_scalar_subquery_fails_only_at_a_commit() {
 
 #[test]
 fn watermarks_wait_for_the_snapshot() {
+    count_the_days_of_a_snapshot("");
+    count_the_days_of_a_snapshot("SET 'pipeline.operator-chaining.enabled' = 'false';");
+}
+
+fn count_the_days_of_a_snapshot(settings: &str) {
     let Some(db) = database::postgres() else { return };
     create_tables(&db);
     // In the order of the key, each chunk has all days.
@@ -202,7 +207,7 @@ fn watermarks_wait_for_the_snapshot() {
          INSERT INTO events SELECT n, TIMESTAMP '2026-01-01' + n % 3 * INTERVAL '1 day' + INTERVAL '1 hour' FROM generate_series(1, 30000) n",
     );
     let mut script = Script::start(&format!(
-        "SET 'pipeline.auto-watermark-interval' = '1 ms';
+        "SET 'pipeline.auto-watermark-interval' = '1 ms'; {settings}
          CREATE TABLE events (id INT PRIMARY KEY NOT ENFORCED, `at` TIMESTAMP(3), WATERMARK FOR `at` AS `at`)
          WITH ({}, 'scan.incremental.snapshot.chunk.size' = '500');
          CREATE TABLE days (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ({});

@@ -36,6 +36,23 @@ fn the_job_of_the_book_commits_complete_hours() {
 }
 
 #[test]
+fn windows_over_a_stream_wait_for_all_partitions_that_were_found_together() {
+    let Some(db) = database() else { return };
+    db.hive("create", "sales", json!({"columns": ["id int"], "keys": ["shop string"], "format": "textfile"}));
+    for shop in ["a", "b", "c", "d"] {
+        db.hive("write", "sales", json!({"values": [shop], "rows": ["1", "61"]}));
+    }
+    let mut script = Script::start(&format!(
+        "{} CREATE TEMPORARY TABLE t (ts AS TO_TIMESTAMP_LTZ(id, 0), WATERMARK FOR ts AS ts)
+           WITH ('streaming-source.enable' = 'true', 'streaming-source.monitor-interval' = '300 ms') LIKE sales;
+         CREATE TEMPORARY TABLE seen (n BIGINT) WITH ('connector' = 'print');
+         INSERT INTO seen SELECT COUNT(*) FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE) GROUP BY window_start, window_end",
+        db.entered()
+    ));
+    script.eventually(|script| script.lines().concat(), "+I[4]");
+}
+
+#[test]
 fn new_partitions_and_files_are_read_once_also_after_a_kill() {
     let Some(db) = database() else { return };
     db.hive("create", "days", json!({"columns": ["id int"], "keys": ["dt string"], "format": "textfile"}));

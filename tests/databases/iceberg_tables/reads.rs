@@ -176,6 +176,27 @@ with t.update_schema() as schema:
 }
 
 #[test]
+fn windows_over_a_stream_wait_for_all_files_of_a_snapshot() {
+    let Some(lake) = Lake::new() else { return };
+    create(&lake, "t", &[(2, "identity")]);
+    let append = |ids: [i32; 2]| {
+        let rows = Vec::from_iter((0..8).flat_map(|part| ids.map(|id| row(id, &part.to_string(), ""))));
+        lake.ask("append", "t", json!({"rows": rows}))
+    };
+    append([1, 61]);
+    let mut script = Script::start(&format!(
+        "CREATE TABLE t (id INT, ts AS TO_TIMESTAMP_LTZ(id, 0), WATERMARK FOR ts AS ts)
+           WITH ({}, 'streaming' = 'true', 'monitor-interval' = '100ms');
+         CREATE TABLE seen (n BIGINT) WITH ('connector' = 'print');
+         INSERT INTO seen SELECT COUNT(*) FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE) GROUP BY window_start, window_end",
+        lake.with("t")
+    ));
+    script.eventually(|script| script.lines().concat(), "+I[8]");
+    append([62, 121]);
+    script.eventually(|script| script.lines().concat(), "+I[8]+I[16]");
+}
+
+#[test]
 fn a_stream_resumes_skips_compactions_and_names_what_it_cannot_read() {
     let Some(lake) = Lake::new() else { return };
     create(&lake, "t", &[]);

@@ -9,6 +9,21 @@ use crate::servers::database::{self, Database, quoted};
 use crate::servers::sql::{Script, run_sql};
 
 #[test]
+fn the_order_of_a_scan_makes_no_row_late() {
+    let Some(db) = database::postgres() else { return };
+    db.run(
+        "CREATE TABLE t AS SELECT id, timestamp '2026-01-01' + id % 3 * interval '1 day' AS ts FROM generate_series(1, 30000) id;
+         ALTER TABLE t ADD PRIMARY KEY (id); ANALYZE",
+    );
+    let rows = run_sql(&format!(
+        "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ({});
+         SELECT COUNT(*) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' DAY) GROUP BY window_start, window_end",
+        db.jdbc("t")
+    ));
+    assert_eq!(rows.succeeded().matches("10000").count(), 3);
+}
+
+#[test]
 fn split_scans_read_each_row_once() {
     let Some(db) = database::postgres() else { return };
     db.run(

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use flott_connector_base::retry::{Backoff, Retry};
 use flott_connector_base::scan::Part;
 use flott_dataflow::codec::{decode_value, encode_value};
-use flott_dataflow::source::{Assignment, SplitEnumerator};
+use flott_dataflow::source::{Assignment, Backlog, SplitEnumerator};
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -194,11 +194,18 @@ pub struct Planner {
     backoff: Backoff,
     progress: Option<Progress>,
     loaded: Option<Loaded>,
+    backlog: Backlog,
 }
 
 impl Planner {
     pub fn new(reading: Arc<Reading>) -> Self {
-        Planner { reading, backoff: Backoff::new(Retry::default()), progress: None, loaded: None }
+        Planner {
+            reading,
+            backoff: Backoff::new(Retry::default()),
+            progress: None,
+            loaded: None,
+            backlog: Backlog::default(),
+        }
     }
 
     fn next(&mut self) -> Result<Assignment<Split>> {
@@ -240,6 +247,7 @@ impl Planner {
                 continue;
             }
             let Then::AppendsEvery(interval) = span.then else { return Ok(Assignment::NoMore) };
+            self.backlog.drains += 1;
             if let Some(rest) = interval.checked_sub(loaded.at.elapsed()) {
                 return Ok(Assignment::Later(rest.as_millis() as u64 + 1));
             }
@@ -351,6 +359,14 @@ impl SplitEnumerator for Planner {
         };
         self.backoff.reset();
         Ok(next)
+    }
+
+    fn reports_backlog() -> bool {
+        true
+    }
+
+    fn backlog(&self) -> Backlog {
+        self.backlog
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

@@ -178,6 +178,10 @@ struct Watched {
 #[warn(clippy::missing_trait_methods)]
 impl NodeFactory for Watched {
     fn build(&self, ctx: &OperatorContext, outputs: NodeOutputs) -> Result<Built> {
+        // The next task shows these rows.
+        if ctx.task.splits.unchained.get() == Some(crate::time::Unchained::Watermarks) {
+            return self.inner.build(ctx, outputs);
+        }
         self.output.listed.call_once(|| {
             lock(&self.output.names).push(ctx.name.to_string());
             let mut all = lock(&ALL);

@@ -14,7 +14,8 @@ use crate::operators::sink::{MakeWriter, SinkStage};
 use crate::program::{Built, NodeFactory, NodeOutputs};
 use crate::sink::Sink;
 use crate::source::{
-    self, AssigningEnumerator, Boundedness, EnumeratorBox, ErasedEnumerator, Source, SourceTask,
+    self, AssigningEnumerator, BacklogEnumerator, Boundedness, EnumeratorBox, ErasedEnumerator, Source,
+    SourceTask, SplitEnumerator,
 };
 use crate::stage::StageBox;
 use crate::task::{OneInputTask, Task};
@@ -76,7 +77,11 @@ impl<S: Source> NodeFactory for SourceFactory<S> {
     fn build(&self, ctx: &OperatorContext, mut outputs: NodeOutputs) -> Result<Built> {
         let (source, tap) = (self.0.get(), outputs.tap(ctx)?);
         let task = SourceTask::new(source.reader(ctx)?, Tap::around(tap, outputs.next()?), ctx.clone());
-        Ok(Built::Task(Box::new(if source.assigns_splits() { task.assigned() } else { task })))
+        Ok(Built::Task(Box::new(match source.assigns_splits() {
+            true => task.assigned(),
+            false if S::Enumerator::reports_backlog() => task.with_backlog(source.boundedness()),
+            false => task,
+        })))
     }
 
     fn head(&self, _stage: StageBox) -> Result<Box<dyn Task>> {
@@ -100,6 +105,7 @@ impl<S: Source> NodeFactory for SourceFactory<S> {
         let enumerator = source.enumerator(parallelism)?;
         Ok(match source.assigns_splits() {
             true => Box::new(AssigningEnumerator(enumerator)),
+            false if S::Enumerator::reports_backlog() => Box::new(BacklogEnumerator::new(enumerator)),
             false => Box::new(EnumeratorBox(enumerator)),
         })
     }

@@ -12,13 +12,14 @@ use crate::operator::{Collector, Operator};
 use crate::stage::Flow;
 use crate::time::marks::Marks;
 use crate::time::per_split::PerSplit;
-use crate::time::{Alignment, TimestampAssigner, WatermarkStrategy};
+use crate::time::{Alignment, Order, TimestampAssigner, Unchained, WatermarkStrategy};
 
 /// Runs a [`WatermarkStrategy`]. Watermarks come at the watermark interval under load, and within a millisecond when
 /// the task goes idle: low latency without load, few watermarks under load. Watermarks from upstream are dropped
 /// except the final one. In batch execution there are none before the end.
 ///
-/// Directly after a source whose splits have ids, each split has its own generator.
+/// Directly after a source whose splits have ids, each split has its own generator. Anywhere in a source's chain, the
+/// watermark is held while older records may wait in the source's backlog.
 pub struct AssignWatermarks<T> {
     ctx: OperatorContext,
     assigner: Option<Box<dyn TimestampAssigner<T>>>,
@@ -29,6 +30,14 @@ pub struct AssignWatermarks<T> {
     splits_version: u64,
     /// The largest watermark triggered directly by a record.
     asked_for: i64,
+    /// Since the last drain.
+    has_records: bool,
+    unchained: Option<Unchained>,
+    /// Whether the watermark stays at `drained_at`.
+    is_held: bool,
+    /// The last seen drain of the enumerator, and the watermark of the records before it.
+    drains: u64,
+    drained_at: i64,
     emitted: i64,
     emitted_at_ms: i64,
     due_ms: i64,
@@ -64,6 +73,9 @@ impl<T: 'static> AssignWatermarks<T> {
         if streaming && strategy.is_on_event {
             ctx.task.splits.set_on_event(true);
         }
+        if strategy.has_ordered_splits {
+            ctx.task.splits.are_declared_ordered.set(true);
+        }
         let now_ms = ctx.task.now_ms();
         AssignWatermarks {
             ctx: ctx.clone(),
@@ -72,6 +84,11 @@ impl<T: 'static> AssignWatermarks<T> {
             per_split: None,
             splits_version: 0,
             asked_for: i64::MIN,
+            has_records: false,
+            unchained: None,
+            is_held: false,
+            drains: 0,
+            drained_at: i64::MIN,
             emitted: i64::MIN,
             emitted_at_ms: i64::MIN,
             due_ms: i64::MAX,
@@ -95,8 +112,12 @@ impl<T: 'static> AssignWatermarks<T> {
 
     /// For the operator directly after a source, which may have per-split watermarks.
     pub fn behind_source(self, strategy: &WatermarkStrategy<T>) -> Self {
+        let unchained = self.ctx.task.splits.unchained.get();
+        if unchained == Some(Unchained::Timestamps) {
+            return AssignWatermarks { unchained, idleness: None, alignment: None, ..self };
+        }
         let per_split = (!self.ctx.task.is_batch()).then(|| PerSplit::new(strategy.clone()));
-        AssignWatermarks { per_split, ..self }
+        AssignWatermarks { per_split, unchained, ..self }
     }
 
     /// The splits of the reader, if they have ids.
@@ -117,6 +138,34 @@ impl<T: 'static> AssignWatermarks<T> {
             self.wake(now_ms, out)?;
         }
         self.look_soon(now_ms);
+        Ok(())
+    }
+
+    fn must_hold(&self) -> bool {
+        match self.ctx.task.splits.order() {
+            Order::Ordered => false,
+            Order::WithinSplits => !self.ctx.task.splits.are_declared_ordered.get(),
+            Order::Unordered => true,
+        }
+    }
+
+    /// Syncs with the source's backlog. It must precede the records of a new split.
+    fn follow_backlog(&mut self, now_ms: i64, out: &mut Collector<T>) -> Result<()> {
+        let drained = self.ctx.task.splits.drained();
+        if std::mem::replace(&mut self.drains, drained.count) != drained.count {
+            // Only the source's own strategy knows that the others measure the same time, and that no record is on its way.
+            let of_others = if self.per_split.is_some() { drained.watermark } else { i64::MIN };
+            self.drained_at = self.current().max(of_others);
+            self.has_records = false;
+            if !self.is_idle {
+                self.look_soon(now_ms);
+            }
+        }
+        if self.is_held != self.must_hold() {
+            self.is_held = !self.is_held;
+            self.wake(now_ms, out)?;
+            self.look_soon(now_ms);
+        }
         Ok(())
     }
 
@@ -184,15 +233,28 @@ impl<T: 'static> AssignWatermarks<T> {
     }
 
     fn current(&mut self) -> i64 {
-        match self.splits() {
+        let has_records = self.has_records;
+        let own = match self.splits() {
             Some(splits) => splits.lowest(),
-            None => self.marks.current(),
-        }
+            None if has_records => self.marks.current(),
+            None => i64::MIN,
+        };
+        own.max(self.drained_at)
+    }
+
+    fn emit_pending(&mut self, out: &mut Collector<T>) -> Result<Flow> {
+        let Some(watermark) = self.pending else { return Ok(Flow::Done) };
+        // It may end its chain, so that no other operator of the task sees it.
+        self.ctx.metrics.watermark_ms.0.store(watermark, std::sync::atomic::Ordering::Relaxed);
+        let flow = out.signal(Signal::Watermark(watermark))?;
+        self.pending.take_if(|_| flow == Flow::Done);
+        Ok(flow)
     }
 
     /// Schedules an early watermark check, for a cause other than records.
     fn look_soon(&mut self, now_ms: i64) {
-        if self.ctx.task.settings.watermark_interval_ms > 0 || self.asked_for > self.emitted {
+        let is_wanted = self.ctx.task.settings.watermark_interval_ms > 0 || self.asked_for > self.emitted;
+        if is_wanted && !self.ctx.task.is_batch() {
             self.due_ms = self.due_ms.min(now_ms);
         }
     }
@@ -206,10 +268,14 @@ impl<T: 'static> AssignWatermarks<T> {
             Some(splits) => splits.lowest_known(),
             None => Some(self.marks.current()).filter(|watermark| *watermark > i64::MIN),
         };
+        // A task that waits for the watermark of the others must not pause them.
+        let waits = !self.has_records && self.ctx.task.splits.shared().is_some();
         let Some(aligned) = &mut self.alignment else { return };
         let Alignment { group, max_drift_ms, update_interval_ms } = &aligned.settings;
         aligned.due_ms = now_ms.saturating_add(*update_interval_ms);
-        let known = known.filter(|_| !self.is_idle && !self.goes_idle);
+        let known = known
+            .filter(|_| !self.is_idle && !self.goes_idle && !self.is_held && !waits)
+            .map(|own| own.max(self.drained_at));
         let lowest = self.ctx.task.alignment.report(group, aligned.member, known);
         let is_ahead = |own: i64, lowest: i64| own.saturating_sub(lowest) > *max_drift_ms;
         let ahead = known.zip(lowest).is_some_and(|(own, lowest)| is_ahead(own, lowest));
@@ -263,6 +329,7 @@ impl<T: 'static> AssignWatermarks<T> {
     /// When [`Self::check_idle`] next has something to do.
     fn idle_from_ms(&self) -> i64 {
         match (&self.idleness, &self.per_split) {
+            _ if self.is_held => i64::MAX,
             (Some(_), Some(splits)) if !splits.is_empty() => splits.deadline_ms(),
             (Some(idleness), _) if !self.is_idle && !self.goes_idle => {
                 idleness.last_record_ms.saturating_add(idleness.timeout_ms)
@@ -277,10 +344,18 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
     type Out = T;
 
     fn process(&mut self, mut batch: Batch<T>, out: &mut Collector<T>) -> Result<()> {
+        if self.unchained == Some(Unchained::Timestamps) {
+            self.assign(&mut batch);
+            return out.push_batch(batch);
+        }
         let now_ms = self.ctx.task.now_ms();
         self.follow_splits(now_ms, out)?;
+        self.follow_backlog(now_ms, out)?;
+        self.has_records = true;
+        let unassigned = self.unchained.map(|_| batch.timestamps.clone());
         self.assign(&mut batch);
         self.asked_for = self.see(&batch, now_ms)?.max(self.asked_for);
+        batch.timestamps = unassigned.unwrap_or(batch.timestamps);
         self.wake(now_ms, out)?;
         out.push_batch(batch)?;
         if !self.ctx.task.is_batch() {
@@ -302,12 +377,17 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
                 self.pending = None;
                 out.signal(signal)
             }
-            Signal::Watermark(_) => Ok(Flow::Done),
+            Signal::Watermark(_) if self.unchained != Some(Unchained::Timestamps) => Ok(Flow::Done),
             _ => out.signal(signal),
         }
     }
 
     fn flush(&mut self, _out: &mut Collector<T>) -> Result<()> {
+        // A task flushes before it asks for a split.
+        if self.per_split.is_some() && self.ctx.task.splits.shared().is_some() {
+            let watermark = self.current();
+            self.ctx.task.splits.share(watermark);
+        }
         if self.due_ms != i64::MAX {
             self.due_ms = self.due_ms.min(self.emitted_at_ms.saturating_add(1));
         }
@@ -315,30 +395,31 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
     }
 
     fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, out: &mut Collector<T>) -> Result<Flow> {
-        if self.ctx.task.splits.is_unordered() {
-            self.idleness.iter_mut().for_each(|idleness| idleness.last_record_ms = now_ms);
-            return Ok(Flow::Done);
+        // No other signal may precede the end of a watermark that has begun.
+        let flow = self.emit_pending(out)?;
+        if flow == Flow::Done {
+            self.follow_splits(now_ms, out)?;
+            self.follow_backlog(now_ms, out)?;
+            self.follow_reader(now_ms, out)?;
         }
-        self.follow_splits(now_ms, out)?;
-        self.follow_reader(now_ms, out)?;
-        self.check_idle(now_ms);
+        if !self.is_held {
+            self.check_idle(now_ms);
+        }
         self.align(now_ms);
+        if flow == Flow::Again {
+            return Ok(flow);
+        }
         if now_ms >= self.due_ms.max(self.settled_ms) {
             self.due_ms = i64::MAX;
-            let watermark = self.current();
+            let watermark = if self.is_held { self.drained_at } else { self.current() };
             if watermark > self.emitted {
                 self.emitted = watermark;
                 self.emitted_at_ms = now_ms;
                 self.pending = Some(watermark);
             }
         }
-        if let Some(watermark) = self.pending {
-            // It may end its chain, so that no other operator of the task sees it.
-            self.ctx.metrics.watermark_ms.0.store(watermark, std::sync::atomic::Ordering::Relaxed);
-            if out.signal(Signal::Watermark(watermark))? == Flow::Again {
-                return Ok(Flow::Again);
-            }
-            self.pending = None;
+        if self.emit_pending(out)? == Flow::Again {
+            return Ok(Flow::Again);
         }
         if self.due_ms == i64::MAX && std::mem::take(&mut self.goes_idle) {
             self.tell_idle(true, out)?;
@@ -347,16 +428,20 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
     }
 
     fn next_deadline_ms(&self) -> i64 {
+        let aligned_ms = self.alignment.as_ref().map_or(i64::MAX, |aligned| aligned.due_ms);
+        let checks_ms = self.idle_from_ms().min(aligned_ms);
+        if self.pending.is_some() {
+            return checks_ms;
+        }
         let splits = &self.ctx.task.splits;
-        if splits.is_unordered() {
-            return i64::MAX;
+        if self.is_held != self.must_hold() || self.drains != splits.drained().count {
+            return i64::MIN;
         }
         let is_changed = self.per_split.is_some() && splits.version() != self.splits_version;
         if is_changed || splits.is_resting() != self.rests {
             return i64::MIN;
         }
-        let aligned = self.alignment.as_ref().map_or(i64::MAX, |aligned| aligned.due_ms);
-        self.due_ms.max(self.settled_ms).min(self.idle_from_ms()).min(aligned)
+        self.due_ms.max(self.settled_ms).min(checks_ms)
     }
 
     fn close(&mut self) -> Result<()> {

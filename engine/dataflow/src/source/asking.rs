@@ -5,7 +5,7 @@ use super::SplitQuestion;
 /// Minimum and maximum delay between requests, in milliseconds; it doubles after each empty response.
 const PAUSE_MS: (i64, i64) = (1, 100);
 
-/// A reader's side of the protocol with an enumerator that assigns splits.
+/// A reader's side of the protocol with an enumerator that assigns splits or reports its backlog.
 ///
 /// A restored split belongs to the reader, and goes into its snapshots, until the enumerator responds. No
 /// barrier is emitted while a request is in flight.
@@ -33,6 +33,11 @@ impl Asking {
         Asking { returned, is_idle: true, said_idle: false, next: Next::Due, pause_ms: PAUSE_MS.0 }
     }
 
+    /// For a reader that goes on with its restored splits.
+    pub fn reading() -> Self {
+        Asking { is_idle: false, ..Asking::new(Vec::new()) }
+    }
+
     /// Splits that the reader must not read and the enumerator has not yet taken back.
     pub fn returned(&self) -> &[Vec<u8>] {
         &self.returned
@@ -50,7 +55,7 @@ impl Asking {
 
     pub fn question(&mut self) -> SplitQuestion {
         self.said_idle = self.is_idle;
-        SplitQuestion { is_idle: self.is_idle, returned: self.returned.clone() }
+        SplitQuestion { is_idle: self.is_idle, returned: self.returned.clone(), watermark: None }
     }
 
     /// Records that all splits are read, to report it to the enumerator.
@@ -80,6 +85,12 @@ impl Asking {
         };
     }
 
+    /// Handles the response of an enumerator that gives splits on demand. Only an idle reader asks again, at `next_ms`.
+    pub fn answered_on_demand(&mut self, has_split: bool, next_ms: i64) {
+        self.is_idle &= !has_split;
+        self.next = Next::At(if self.is_idle { next_ms } else { i64::MAX });
+    }
+
     /// Whether the reader has nothing to read, and the enumerator knew it when it answered.
     pub fn is_idle(&self) -> bool {
         self.is_idle && self.said_idle
@@ -105,7 +116,10 @@ mod tests {
     fn questions_come_at_growing_pauses_and_at_once_when_all_is_read() {
         let mut asking = Asking::new(vec![vec![7]]);
         assert!(asking.begin() && !asking.begin(), "one at a time");
-        assert_eq!(asking.question(), SplitQuestion { is_idle: true, returned: vec![vec![7]] });
+        assert_eq!(
+            asking.question(),
+            SplitQuestion { is_idle: true, returned: vec![vec![7]], watermark: None }
+        );
         asking.refused();
         assert_eq!(asking.returned(), [[7]], "they are the reader's until they are taken");
         assert!(asking.begin());

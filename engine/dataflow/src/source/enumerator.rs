@@ -2,7 +2,7 @@
 
 use flott_schema::{Error, Result};
 
-use super::Discovery;
+use super::{Backlog, Discovery};
 
 /// An enumerator's response to a split request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +30,21 @@ pub trait SplitEnumerator: Send + 'static {
     /// blocking I/O (list a folder).
     fn next_split(&mut self, _subtask: u32) -> Result<Assignment<Self::Split>> {
         Err(missing("next_split()"))
+    }
+
+    /// Whether readers finish one split before the next, so that watermarks depend on the [`backlog`](Self::backlog).
+    #[doc(hidden)]
+    fn reports_backlog() -> bool
+    where
+        Self: Sized,
+    {
+        false
+    }
+
+    /// With the default, there is no watermark before the end.
+    #[doc(hidden)]
+    fn backlog(&self) -> Backlog {
+        Backlog::default()
     }
 
     /// Assigns any number of splits to a reader, even while it reads others. Must be quick: it is called when

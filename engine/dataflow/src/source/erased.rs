@@ -15,6 +15,8 @@ pub struct SplitQuestion {
     pub is_idle: bool,
     /// The reader's restored splits. The enumerator owns them once it responds with [`GivenSplits`].
     pub returned: Vec<Vec<u8>>,
+    /// The watermark of the records so far, if the tasks share it.
+    pub watermark: Option<i64>,
 }
 
 /// The response of an enumerator that assigns splits, sent instead of a single split.
@@ -31,7 +33,7 @@ pub struct GivenSplits {
 /// A type-erased [`SplitEnumerator`], with encoded splits.
 pub trait ErasedEnumerator: Send {
     /// The next split for reader `subtask`.
-    fn next_split(&mut self, subtask: u32) -> Result<Assignment<Vec<u8>>>;
+    fn next_split(&mut self, subtask: u32, question: &SplitQuestion) -> Result<Assignment<Vec<u8>>>;
     /// See [`SplitEnumerator::snapshot`].
     fn snapshot(&self) -> Result<Vec<u8>>;
     /// See [`SplitEnumerator::restore`].
@@ -69,7 +71,7 @@ impl<E: SplitEnumerator> ErasedEnumerator for EnumeratorBox<E>
 where
     E::Split: Serialize,
 {
-    fn next_split(&mut self, subtask: u32) -> Result<Assignment<Vec<u8>>> {
+    fn next_split(&mut self, subtask: u32, _: &SplitQuestion) -> Result<Assignment<Vec<u8>>> {
         Ok(match self.0.next_split(subtask)? {
             Assignment::Split(split) => Assignment::Split(encoded(&split)?),
             Assignment::Later(ms) => Assignment::Later(ms),
@@ -93,7 +95,7 @@ impl<E: SplitEnumerator> ErasedEnumerator for AssigningEnumerator<E>
 where
     E::Split: Serialize + DeserializeOwned + Send + 'static,
 {
-    fn next_split(&mut self, _subtask: u32) -> Result<Assignment<Vec<u8>>> {
+    fn next_split(&mut self, _subtask: u32, _: &SplitQuestion) -> Result<Assignment<Vec<u8>>> {
         Err(Error::internal("a split enumerator that assigns splits was asked for the next one"))
     }
 

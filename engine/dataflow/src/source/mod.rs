@@ -16,12 +16,16 @@
 //!   log.
 
 mod asking;
+mod backlog;
 mod discovery;
 mod enumerator;
 mod erased;
 mod reader;
 mod task;
 
+#[doc(hidden)]
+pub use backlog::Backlog;
+pub(crate) use backlog::BacklogEnumerator;
 pub use discovery::Discovery;
 #[doc(hidden)]
 pub use discovery::{ErasedDiscovery, Found};

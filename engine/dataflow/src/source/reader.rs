@@ -64,10 +64,15 @@ pub trait SourceReader: 'static {
     /// and the reader's watermark is the minimum over the non-idle ones. Either all of a reader's splits have
     /// an id, or none has and the reader uses a single generator.
     ///
-    /// This requires passing the strategy to [`from_source`](crate::api::StreamEnv::from_source), with
-    /// operator chaining enabled.
+    /// This requires passing the strategy to [`from_source`](crate::api::StreamEnv::from_source).
     fn split_id(&self, _split: &Self::Split) -> Option<SplitId> {
         None
+    }
+
+    /// Whether the reader takes turns among its splits, and so must have them all before its first record.
+    #[doc(hidden)]
+    fn interleaves_splits(&self) -> bool {
+        false
     }
 
     /// Pauses splits that are too far ahead of their alignment group, and resumes those that no longer are. A

@@ -12,7 +12,8 @@ use serde::de::DeserializeOwned;
 use flott_schema::{Error, Result};
 
 use super::asking::Asking;
-use super::{GivenSplits, SourceReader, SplitQuestion, SplitRead};
+use super::backlog::BacklogReader;
+use super::{Boundedness, GivenSplits, SourceReader, SplitQuestion, SplitRead};
 use crate::batch::{Batch, ErasedBatch};
 use crate::codec::{decode_value, encode_value};
 use crate::context::{OperatorContext, count};
@@ -62,8 +63,9 @@ pub struct SourceTask<R: SourceReader> {
     ctx: OperatorContext,
     no_more_splits: bool,
     batch_size: usize,
-    /// Set if the enumerator assigns splits.
+    /// Set if the enumerator assigns splits or reports its backlog.
     asking: Option<Asking>,
+    backlog: Option<BacklogReader>,
     /// The last checkpoint for which the splits were snapshotted.
     snapshot: u64,
     /// The splits of snapshots that have not completed yet.
@@ -85,6 +87,7 @@ impl<R: SourceReader> SourceTask<R> {
             no_more_splits: false,
             batch_size: ctx.task.settings.batch_size,
             asking: None,
+            backlog: None,
             snapshot: 0,
             handed_in: VecDeque::new(),
             completed: Rc::default(),
@@ -98,6 +101,14 @@ impl<R: SourceReader> SourceTask<R> {
     /// For a source whose enumerator assigns splits.
     pub fn assigned(self) -> Self {
         SourceTask { asking: Some(Asking::new(Vec::new())), ..self }
+    }
+
+    /// For a source whose enumerator reports its backlog.
+    pub(crate) fn with_backlog(self, boundedness: Boundedness) -> Self {
+        if boundedness == Boundedness::Unbounded && self.ctx.task.parallelism > 1 {
+            self.ctx.task.splits.share(i64::MIN);
+        }
+        SourceTask { asking: Some(Asking::new(Vec::new())), backlog: Some(BacklogReader::new()), ..self }
     }
 
     /// The task's context.
@@ -187,10 +198,17 @@ where
         }
         let splits = state.list_as(SPLITS, self.split_type())?;
         match &mut self.asking {
-            Some(asking) => *asking = Asking::new(splits),
-            None => splits.iter().try_for_each(|split| self.give(split))?,
+            Some(asking) if self.backlog.is_none() => {
+                *asking = Asking::new(splits);
+                return Ok(());
+            }
+            Some(asking) if !splits.is_empty() => {
+                *asking = Asking::reading();
+                BacklogReader::restored(splits.len(), &self.ctx.task.splits);
+            }
+            _ => {}
         }
-        Ok(())
+        splits.iter().try_for_each(|split| self.give(split))
     }
 
     fn push(&mut self, _input: u16, _batch: Box<dyn ErasedBatch>) -> Result<()> {
@@ -242,7 +260,8 @@ where
         if self.ctx.task.snapshots.had_finished() {
             return Ok(Poll::Ready(Read::Ended));
         }
-        if self.asking.as_mut().is_some_and(Asking::begin) {
+        let lacks_splits = !self.no_more_splits && self.reader.interleaves_splits();
+        if self.asking.as_mut().map_or(lacks_splits, Asking::begin) {
             return Ok(Poll::Ready(Read::NeedsSplit));
         }
         if let Some((pause, resume)) = self.ctx.task.splits.take_changes() {
@@ -277,7 +296,9 @@ where
     }
 
     fn question(&mut self) -> SplitQuestion {
-        self.asking.as_mut().map_or_else(SplitQuestion::default, Asking::question)
+        let question = self.asking.as_mut().map_or_else(SplitQuestion::default, Asking::question);
+        let Some(backlog) = &self.backlog else { return question };
+        backlog.question(question.is_idle, self.ctx.task.now_ms(), &self.ctx.task.splits)
     }
 
     fn ask_again(&mut self) {
@@ -290,6 +311,12 @@ where
             return Ok(());
         };
         let Some(asking) = &mut self.asking else { return self.give(bytes) };
+        if let Some(backlog) = &mut self.backlog {
+            let task = &self.ctx.task;
+            let (split, next_ms) = backlog.answered(bytes, asking.is_idle(), task.now_ms(), &task.splits)?;
+            asking.answered_on_demand(split.is_some(), next_ms);
+            return split.map_or(Ok(()), |split| self.give(split));
+        }
         let GivenSplits { splits, no_more, is_settled } = decode_value(bytes)?;
         asking.answered(splits.len(), no_more, self.ctx.task.now_ms());
         let rests = is_settled && asking.is_idle() && !self.ctx.task.is_batch();

@@ -1,5 +1,8 @@
 //! Tests of source tasks across snapshots.
 
+#[path = "backlog_tests.rs"]
+mod backlog;
+
 use std::cell::RefCell;
 use std::task::Waker;
 

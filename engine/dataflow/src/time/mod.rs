@@ -12,5 +12,6 @@ mod strategy;
 pub use aggregate::AggregateFunction;
 #[doc(hidden)]
 pub use splits::Splits;
+pub(crate) use splits::{Drained, Order, Unchained};
 pub(crate) use strategy::millis;
 pub use strategy::{Alignment, TimestampAssigner, WatermarkGenerator, WatermarkStrategy};

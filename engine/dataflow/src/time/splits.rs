@@ -6,6 +6,38 @@ use std::collections::BTreeSet;
 
 use crate::source::SplitId;
 
+/// How far a reader's records follow event time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Order {
+    #[default]
+    Ordered,
+    /// The next split may begin at any time, unless the user has declared that it does not.
+    WithinSplits,
+    Unordered,
+}
+
+/// The last drain of the enumerator whose splits this task has read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Drained {
+    pub count: u64,
+    /// The highest of all tasks at that moment.
+    pub watermark: i64,
+}
+
+impl Default for Drained {
+    fn default() -> Self {
+        Drained { count: 0, watermark: i64::MIN }
+    }
+}
+
+/// A task's part of a source's strategy, if chaining is off. Only the source's task knows the splits. The next task stays in
+/// the graph and assigns the timestamps, since unaligned checkpoints hold records on the edge between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unchained {
+    Watermarks,
+    Timestamps,
+}
+
 /// The ids of the splits that this task's reader holds; in [`TaskContext`](crate::context::TaskContext).
 #[derive(Debug, Default)]
 pub struct Splits {
@@ -19,8 +51,13 @@ pub struct Splits {
     paused: RefCell<BTreeSet<SplitId>>,
     is_changed: Cell<bool>,
     rests: Cell<bool>,
-    is_unordered: Cell<bool>,
+    order: Cell<Order>,
+    drained: Cell<Drained>,
+    shared: Cell<Option<i64>>,
     is_on_event: Cell<bool>,
+    /// By any strategy of the chain.
+    pub(crate) are_declared_ordered: Cell<bool>,
+    pub(crate) unchained: Cell<Option<Unchained>>,
 }
 
 impl Splits {
@@ -73,12 +110,35 @@ impl Splits {
     /// Sets whether the reader's records come in no order of time, as in the snapshot of a table. Meanwhile there is
     /// no watermark, and the source is not idle.
     pub fn set_unordered(&self, is_unordered: bool) {
-        self.is_unordered.set(is_unordered);
+        self.set_order(if is_unordered { Order::Unordered } else { Order::Ordered });
+    }
+
+    pub(crate) fn set_order(&self, order: Order) {
+        self.order.set(order);
     }
 
     #[inline]
-    pub(crate) fn is_unordered(&self) -> bool {
-        self.is_unordered.get()
+    pub(crate) fn order(&self) -> Order {
+        self.order.get()
+    }
+
+    pub(crate) fn set_drained(&self, drained: Drained) {
+        self.drained.set(drained);
+    }
+
+    #[inline]
+    pub(crate) fn drained(&self) -> Drained {
+        self.drained.get()
+    }
+
+    /// Offers the watermark of this task's records to the source's other tasks.
+    pub(crate) fn share(&self, watermark: i64) {
+        self.shared.set(Some(watermark));
+    }
+
+    /// `None` if the tasks do not share their watermarks.
+    pub(crate) fn shared(&self) -> Option<i64> {
+        self.shared.get()
     }
 
     /// Sets the split of the next batch.

@@ -85,6 +85,7 @@ pub struct WatermarkStrategy<T> {
     pub(crate) idleness_ms: Option<i64>,
     pub(crate) alignment: Option<Alignment>,
     pub(crate) is_on_event: bool,
+    pub(crate) has_ordered_splits: bool,
 }
 
 impl<T: 'static> WatermarkStrategy<T> {
@@ -95,6 +96,7 @@ impl<T: 'static> WatermarkStrategy<T> {
             idleness_ms: None,
             alignment: None,
             is_on_event: false,
+            has_ordered_splits: false,
         }
     }
 
@@ -134,6 +136,12 @@ impl<T: 'static> WatermarkStrategy<T> {
     /// A task without records for this long is idle and does not hold back the watermarks of others.
     pub fn with_idleness(self, timeout: Duration) -> Self {
         WatermarkStrategy { idleness_ms: Some(millis(timeout)), ..self }
+    }
+
+    /// Declares that the source's files follow each other in event time, such as one for each day. Watermarks then advance
+    /// while files wait to be read, which keeps state small. If files overlap nevertheless, records are late.
+    pub fn with_ordered_splits(self) -> Self {
+        WatermarkStrategy { has_ordered_splits: true, ..self }
     }
 
     /// Directly after a source: it reads one record at a time, and a watermark follows each.

@@ -16,6 +16,7 @@ use super::remember::key_columns;
 use super::runtime_filters::Link;
 use crate::exprs::{columns, paths};
 use crate::letter_scan::is_sender;
+use crate::settings::Revision;
 use crate::table::Source;
 
 const TIME_ORIGINS_MAX: usize = 8;
@@ -89,6 +90,12 @@ impl<'a> Scans<'a> {
             Some((*at, (shared.member, self.request(*at))))
         };
         let (positions, members): (Vec<usize>, Vec<_>) = self.sources.keys().filter_map(member).unzip();
+        // Only the capture's own task knows when its snapshot ends, which the watermarks wait for.
+        if self.plan.settings.revision >= Revision::CHAINS_CAPTURES
+            && positions.iter().any(|at| self.source(*at).watermark.is_some())
+        {
+            env.configure(|options| options.chaining = true);
+        }
         let streams = (first.build)(env, members)?;
         self.built.extend(positions.into_iter().zip(streams));
         Ok(())

@@ -92,7 +92,7 @@ impl Ledger {
         let assigns = self.enumerator.as_ref().is_ok_and(|enumerator| enumerator.assigns());
         let answer = match assigns {
             true => self.assign(subtask, question),
-            false => self.call(|enumerator| enumerator.next_split(subtask)),
+            false => self.call(|enumerator| enumerator.next_split(subtask, &question.told)),
         };
         if matches!(answer, Ok(Assignment::NoMore)) {
             self.no_more(subtask);

@@ -1,7 +1,7 @@
 //! Split assignment across snapshots, one request at a time.
 
 use flott_dataflow::codec::decode_value;
-use flott_dataflow::source::Assigned;
+use flott_dataflow::source::{Assigned, SplitQuestion};
 
 use super::*;
 
@@ -9,7 +9,7 @@ use super::*;
 struct Bytes(u8);
 
 impl ErasedEnumerator for Bytes {
-    fn next_split(&mut self, _subtask: u32) -> Result<Assignment<Vec<u8>>> {
+    fn next_split(&mut self, _subtask: u32, _: &SplitQuestion) -> Result<Assignment<Vec<u8>>> {
         self.0 += 1;
         Ok(Assignment::Split(vec![self.0 - 1]))
     }
@@ -55,7 +55,7 @@ fn a_split_is_in_the_state_of_the_enumerator_or_in_that_of_a_reader() {
 struct OneEach(Vec<u8>);
 
 impl ErasedEnumerator for OneEach {
-    fn next_split(&mut self, subtask: u32) -> Result<Assignment<Vec<u8>>> {
+    fn next_split(&mut self, subtask: u32, _: &SplitQuestion) -> Result<Assignment<Vec<u8>>> {
         let position = self.0.iter().position(|reader| u32::from(*reader) == subtask);
         Ok(position.map_or(Assignment::NoMore, |at| Assignment::Split(vec![self.0.remove(at)])))
     }
@@ -122,7 +122,7 @@ struct Discovering {
 }
 
 impl ErasedEnumerator for Discovering {
-    fn next_split(&mut self, _subtask: u32) -> Result<Assignment<Vec<u8>>> {
+    fn next_split(&mut self, _subtask: u32, _: &SplitQuestion) -> Result<Assignment<Vec<u8>>> {
         Err(Error::internal("it assigns"))
     }
 

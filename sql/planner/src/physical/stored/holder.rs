@@ -7,7 +7,7 @@ use flott_dataflow::batch::BatchDecoder;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::program::{Built, NodeFactory, NodeOutputs};
 use flott_dataflow::source::{
-    Assigned, Assignment, Boundedness, ErasedDiscovery, ErasedEnumerator, Found, ReaderInfo,
+    Assigned, Assignment, Boundedness, ErasedDiscovery, ErasedEnumerator, Found, ReaderInfo, SplitQuestion,
 };
 use flott_dataflow::stage::StageBox;
 use flott_dataflow::task::Task;
@@ -95,8 +95,8 @@ impl ErasedEnumerator for Holding<Box<dyn ErasedEnumerator>> {
         self.0.restore(state)
     }
 
-    fn next_split(&mut self, subtask: u32) -> Result<Assignment<Vec<u8>>> {
-        self.0.next_split(subtask)
+    fn next_split(&mut self, subtask: u32, question: &SplitQuestion) -> Result<Assignment<Vec<u8>>> {
+        self.0.next_split(subtask, question)
     }
 
     fn assigns(&self) -> bool {

@@ -1,0 +1,101 @@
+//! The order in which tasks read their splits makes no row late.
+
+use std::fs;
+use std::ops::Range;
+use std::path::Path;
+
+use super::sql;
+use crate::process::{Started, run};
+use crate::servers::sql::Script;
+
+const MINUTES: &str =
+    "SELECT MINUTE(window_start) AS m, COUNT(*) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE)
+     GROUP BY window_start, window_end";
+const MONITORED: &str = ", 'source.monitor-interval' = '100 ms'";
+
+/// Each file has a row for each second, in order. They appear together.
+fn add(root: &Path, name: &str, files: usize, seconds: Range<u32>) {
+    let hidden = tempfile::tempdir_in(root.parent().unwrap()).unwrap().keep();
+    let rows = String::from_iter(seconds.map(|at| format!("2026-01-01 00:{:02}:{:02}\n", at / 60, at % 60)));
+    (0..files).for_each(|file| fs::write(hidden.join(format!("{file}.csv")), &rows).unwrap());
+    fs::rename(hidden, root.join(name)).unwrap();
+}
+
+fn over(root: &Path, options: &str, query: &str) -> String {
+    format!(
+        "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'filesystem', 'format' = 'csv',
+           'path' = '{}'{options}); {query}",
+        root.display()
+    )
+}
+
+fn chaining(is_on: bool) -> String {
+    format!("-Dpipeline.operator-chaining.enabled={is_on}")
+}
+
+#[test]
+fn files_that_overlap_in_time_lose_no_row() {
+    let root = tempfile::tempdir().unwrap();
+    add(root.path(), "shops", 20, 0..180);
+    for (tasks, chains) in [("1", true), ("3", true), ("2", false)] {
+        let rows = run(&mut sql(&["-p", tasks, &chaining(chains), "-e", &over(root.path(), "", MINUTES)]));
+        assert_eq!(rows.succeeded().matches("\t1200\n").count(), 3, "{tasks} tasks");
+    }
+}
+
+#[test]
+fn windows_over_a_monitored_folder_close_whole_whichever_tasks_get_files() {
+    let idling = format!("{MONITORED}, 'scan.watermark.idle-timeout' = '1 ms'");
+    for (tasks, chains, options) in [("1", true, &*idling), ("3", true, MONITORED), ("3", false, MONITORED)] {
+        let root = tempfile::tempdir().unwrap();
+        add(root.path(), "a", 1, 0..61);
+        let job = Started::new(&mut sql(&[
+            "-p",
+            tasks,
+            &chaining(chains),
+            "-e",
+            &over(root.path(), options, MINUTES),
+        ]));
+        assert_eq!([job.next_line(), job.next_line()], ["m\tn", "0\t60"]);
+        add(root.path(), "b", 20, 61..121);
+        assert_eq!(job.next_line(), format!("1\t{}", 1 + 20 * 59));
+        add(root.path(), "c", 2, 121..181);
+        assert_eq!(job.next_line(), format!("2\t{}", 20 + 2 * 59));
+    }
+}
+
+#[test]
+fn watermarks_advance_within_one_file_and_within_files_that_are_declared_ordered() {
+    let root = tempfile::tempdir().unwrap();
+    let marked = |is_ordered: &str| {
+        let options = format!(
+            ", 'scan.watermark.emit.strategy' = 'on-event', 'scan.watermark.ordered-splits' = '{is_ordered}'"
+        );
+        let query = over(root.path(), &options, "SELECT ts FROM t WHERE CURRENT_WATERMARK(ts) IS NOT NULL");
+        run(&mut sql(&["-p", "1", "-e", &query]))
+    };
+    let count = |is_ordered| marked(is_ordered).succeeded().matches("2026").count();
+    add(root.path(), "a", 1, 0..10);
+    assert_eq!(count("false"), 9);
+    add(root.path(), "b", 1, 10..20);
+    assert_eq!([count("false"), count("true")], [0, 19]);
+    assert!(marked("yes").stderr.contains("must be true or false"));
+}
+
+#[test]
+fn generated_rows_are_not_late_after_a_scale_down() {
+    let job = |tasks: u32, rate: u32| {
+        format!(
+            "SET 'parallelism.default' = '{tasks}'; SET 'pipeline.auto-watermark-interval' = '1 ms';
+             CREATE TABLE t (id INT, ts AS TO_TIMESTAMP_LTZ(id * 100, 3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen',
+               'rows-per-second' = '{rate}', 'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '29999');
+             CREATE TABLE shown (m BIGINT, n BIGINT) WITH ('connector' = 'print'); INSERT INTO shown {MINUTES}"
+        )
+    };
+    let mut first = Script::start(&job(3, 1));
+    first.wait_for_checkpoint();
+    first.kill();
+    let checkpoint = first.last_checkpoint().unwrap();
+    let rows = run(&mut sql(&["-s", checkpoint.to_str().unwrap(), "-e", &job(1, 1_000_000)])).succeeded();
+    assert_eq!(rows.matches(", 600]").count(), 50, "{rows}");
+}
