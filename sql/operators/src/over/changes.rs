@@ -121,8 +121,6 @@ pub struct Revising {
     is_beyond: bool,
     output: Output,
     rounds: Rounds,
-    /// The further rows that the reader makes of a result. Revising them is part of a round's cost.
-    fan_out: usize,
     /// The entries of the round. The time of each is 1 or -1.
     batch: Rows,
     by_key: RowsByKey,
@@ -152,7 +150,6 @@ impl Revising {
             is_beyond: false,
             output: Output::new(&spec.output),
             rounds: Rounds::default(),
-            fan_out: spec.recent_max().saturating_sub(1),
             batch: Rows::default(),
             by_key: RowsByKey::new(&[], 0),
             slots: 0..0,
@@ -300,9 +297,6 @@ impl Revising {
             }
             self.row_changes.pop_front();
             let (old, new) = (was.then(|| old.pop()).flatten(), is.then(|| new.pop()).flatten());
-            if self.fan_out > 0 && was && old != new {
-                self.rounds.evaluated += self.fan_out;
-            }
             self.output.change([key, &[]], old, new, true, out)?;
         }
         for (rows, kind) in [(old, RowKind::Delete), (new, RowKind::Insert)].into_iter().filter(|_| is_all) {

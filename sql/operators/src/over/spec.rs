@@ -134,15 +134,6 @@ impl Extent {
 }
 
 impl Over {
-    /// The most values of a [`Pick::Recent`], or zero.
-    pub fn recent_max(&self) -> usize {
-        let limit = |function: &Analytic| match *function {
-            Analytic::Value { pick: Pick::Recent(limit), .. } => limit as usize,
-            _ => 0,
-        };
-        self.frames.iter().flat_map(|frame| &frame.functions).map(limit).max().unwrap_or(0)
-    }
-
     /// How far back in time a frame reaches, if all of them are ranges of time.
     pub fn span_ms(&self) -> Option<i64> {
         let span = |frame: &Frame| match frame.extent {
