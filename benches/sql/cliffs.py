@@ -20,8 +20,11 @@ WAYS: dict[str, tuple[float, Settings]] = {
     "even": (0, {}),
     "hot": (0.5, {}),
     "spilled": (0, {"state.backend.type": "rocksdb", "state.backend.rocksdb.memory.fixed-per-slot": "1 mb"}),
+    "files": (0.5, {}),
     "batch": (0.5, {"execution.runtime-mode": "batch"}),
 }
+# In the way "files", so many files of a table cover the same time.
+FILES = 8
 GROWTH_MAX = 1.5
 # A cheaper run says more about the start of the process than about its rows.
 SECONDS_MIN = 0.05
@@ -35,18 +38,20 @@ def queries(seeds: range) -> list[str]:
         return subprocess.check_output([f"{folder}/queries", str(seeds.start), str(seeds.stop)], text=True).splitlines()
 
 
-def tables(data: Path, rows: int, hot_share: float, key_rows: int = 10) -> str:
+def tables(data: Path, rows: int, hot_share: float, key_rows: int = 10, files: int = 1) -> str:
     """A row comes each second. A key has `key_rows` rows, and a text or a number about as many."""
-    folder, script = data / f"random-{rows}-{hot_share:g}-{key_rows}", ""
+    folder, script = data / f"random-{rows}-{hot_share:g}-{key_rows}-{files}", ""
     folder.mkdir(parents=True, exist_ok=True)
     for table in TABLES:
         if not (folder / table).exists():
             draw, start, values = random.Random(table), datetime(2024, 1, 1), rows // key_rows
             keys = (2 if draw.random() < hot_share else draw.randrange(values) for _ in range(rows))
-            lines = (
+            lines = [
                 f"{k},{draw.randrange(values)},l{draw.randrange(values)},{start + timedelta(seconds=at)}\n" for at, k in enumerate(keys)
-            )
-            (folder / table).write_text("".join(lines))
+            ]
+            (folder / table).mkdir()
+            for file in range(files):
+                (folder / table / f"{file}.csv").write_text("".join(lines[file::files]))
         script += f"""CREATE TABLE {table} (k INT, n BIGINT, s STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '3' SECOND)
             WITH ('connector' = 'filesystem', 'path' = '{folder / table}', 'format' = 'csv');\n"""
     return script
@@ -69,7 +74,8 @@ class Finder:
     rows: int
 
     def cost(self, query: str, rows: int, way: str, seconds: float = 0) -> float:
-        script = f"{tables(self.data, rows, WAYS[way][0])}CREATE TABLE o WITH ('connector' = 'blackhole') AS {query};"
+        declared = tables(self.data, rows, WAYS[way][0], files=FILES if way == "files" else 1)
+        script = f"{declared}CREATE TABLE o WITH ('connector' = 'blackhole') AS {query};"
         flott = replace(self.flott, limit_seconds=max(self.flott.limit_seconds, seconds))
         return max(SECONDS_MIN, flott.run(script, WAYS[way][1])[0].cpu)
 

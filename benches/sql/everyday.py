@@ -17,6 +17,8 @@ DAY_JOIN = f"""SELECT a.k, b.n FROM {windows("TUMBLE", "'1' DAY")} a JOIN {windo
     ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end AND b.ts <= a.ts AND {RECENT}"""
 PAIRS = "t0 a JOIN t1 b ON a.k = b.k"
 TOTALS = "(SELECT MOD(k, 100) AS k, SUM(n) AS total FROM t0 GROUP BY MOD(k, 100))"
+SESSIONS = windows("SESSION", SHORT, table="t0 PARTITION BY k")
+VERSIONS = "WITH v AS (SELECT k, n, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS r FROM t1) WHERE r = 1)"
 LATEST = "ROW_NUMBER() OVER (PARTITION BY a.ts ORDER BY b.ts DESC)"
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
@@ -101,6 +103,18 @@ QUERIES = [
     ("a join on `a = b OR b IS NULL`", "even", "SELECT a.k, b.s FROM t0 a JOIN t1 b ON a.n = b.n OR b.n IS NULL"),
     ("a join on `ARRAY_CONTAINS`", "even", "SELECT a.k, b.k AS m FROM t0 a JOIN t1 b ON ARRAY_CONTAINS(SPLIT(a.s, ','), b.s)"),
     ("a join on a prefix", "even", "SELECT a.k, b.k AS m FROM t0 a JOIN t1 b ON a.s || '/page' LIKE b.s || '/%'"),
+    ("overlapping files, hot key: hopping windows", "files", f"SELECT k, SUM(n) AS n FROM {SHORT_HOPS} GROUP BY k, {BOUNDS}"),
+    ("such files: sessions", "files", f"SELECT k, SUM(n) AS n FROM {SESSIONS} GROUP BY k, {BOUNDS}"),
+    ("such files: distinct counts in hopping windows", "files", f"SELECT COUNT(DISTINCT k) AS n FROM {SHORT_HOPS} GROUP BY {BOUNDS}"),
+    ("such files: an interval join", "files", f"SELECT a.k, b.n FROM {PAIRS} AND b.ts <= a.ts AND {RECENT}"),
+    ("such files: a running sum", "files", "SELECT k, SUM(n) OVER (PARTITION BY k ORDER BY ts) AS total FROM t0"),
+    ("such files: a temporal join", "files", f"{VERSIONS} SELECT b.n FROM t0 a JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.k = b.k"),
+    (
+        "such files: a pattern",
+        "files",
+        "SELECT * FROM t0 MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES B.n AS n PATTERN (A B) DEFINE B AS B.n > A.n)",
+    ),
+    ("such files: a subquery that sums all earlier rows", "files", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
     (
         "in batch mode, with a hot key: sums over a join of three tables",
         "batch",

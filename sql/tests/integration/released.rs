@@ -26,6 +26,11 @@ fn restores_and_rescales(sample: &str, flags: &[&str]) {
 }
 
 #[test]
+fn parked_sessions_distinct_sums_and_nearest_rows() {
+    restores_and_rescales("backlog", &[]);
+}
+
+#[test]
 fn temporal_joins() {
     restores_and_rescales("temporal", &[]);
 }

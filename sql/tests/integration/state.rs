@@ -12,7 +12,7 @@ const OPEN: &str = "window_end > TIMESTAMP '2026-01-01 00:30:00'";
 
 /// A name, the operator and state, the job's query, and two queries with the same result: of the state `s`, and of the input.
 /// Without the last, the job's query `q` serves.
-const CASES: [[&str; 5]; 17] = [
+const CASES: [[&str; 5]; 18] = [
     [
         "sums",
         "GroupAggregate",
@@ -53,6 +53,13 @@ const CASES: [[&str; 5]; 17] = [
         "WindowAggregate",
         "SELECT k, window_end, SUM(n) AS total FROM TABLE(SESSION(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL '20' SECOND)) GROUP BY k, window_start, window_end",
         "SELECT k, window_end, total FROM s",
+        "SELECT * FROM q WHERE OPEN",
+    ],
+    [
+        "parked",
+        "WindowAggregate",
+        "SELECT k, window_end, PERCENTILE(n, 0.5) AS middle FROM TABLE(SESSION(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL '9' SECOND)) GROUP BY k, window_start, window_end",
+        "SELECT k, window_end, middle FROM s",
         "SELECT * FROM q WHERE OPEN",
     ],
     [

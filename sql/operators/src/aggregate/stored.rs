@@ -68,6 +68,19 @@ impl OpenCall {
         self.pages.iter().try_for_each(|pages| pages.free(state)).map(|()| state.clear())
     }
 
+    /// A state in a snapshot, wherever it is stored. `number` is that of this call.
+    fn whole_state(
+        &self,
+        group: &KeyGroup<'_>,
+        (key, number): (&[u8], i64),
+        inline: Option<&[u8]>,
+    ) -> Result<Vec<u8>> {
+        let mut apart = key.to_vec();
+        put_int(number, &mut apart);
+        let state = inline.map_or_else(|| group.record(LARGE, &apart), |state| Ok(state.into()))?;
+        if self.aggregate.page_bytes().is_some() { stored_state(group, state) } else { Ok(state) }
+    }
+
     fn results(&self, groups: usize) -> Result<Vec<u8>> {
         let states = Vec::from_iter(self.states[..groups].iter().map(Vec::as_slice));
         let (mut all, mut result, mut next) = (Vec::new(), Vec::new(), 0);
@@ -109,6 +122,28 @@ impl OpenCalls {
         Ok(entries)
     }
 
+    /// Merges some values of a snapshot, each given after its key.
+    pub fn merged(
+        &self,
+        accumulators: &Accumulators,
+        group: &KeyGroup<'_>,
+        rows: &[(Vec<u8>, Vec<u8>)],
+    ) -> Result<Vec<u8>> {
+        let (mut merged, mut states, mut part) = (Vec::new(), vec![Vec::new(); self.0.len()], vec![VERSION]);
+        for (key, value) in rows {
+            accumulators.merge(&mut merged, value)?;
+            for ((number, call), (_, state)) in
+                (0..).zip(&self.0).zip(entries(accumulators.open_part(value))?)
+            {
+                call.aggregate
+                    .merge(&mut states[number as usize], &call.whole_state(group, (key, number), state)?)?;
+            }
+        }
+        states.iter().flat_map(|state| [&[][..], state]).for_each(|entry| put_bytes(entry, &mut part));
+        accumulators.set_open_part(&mut merged, &part);
+        Ok(merged)
+    }
+
     /// The encoded results of a value in a snapshot, which may lack those of the open calls.
     pub fn results_of(
         &self,
@@ -120,18 +155,9 @@ impl OpenCalls {
         for ((number, call), (result, state)) in
             (0..).zip(&self.0).zip(entries(accumulators.open_part(&value))?)
         {
-            let mut apart = key.to_vec();
-            put_int(number, &mut apart);
             match result {
                 [] => {
-                    let state =
-                        state.map_or_else(|| group.record(LARGE, &apart), |state| Ok(state.into()))?;
-                    let state = if call.aggregate.page_bytes().is_some() {
-                        stored_state(group, state)?
-                    } else {
-                        state
-                    };
-                    call.aggregate.results(&[&state], &mut part)?;
+                    call.aggregate.results(&[&call.whole_state(group, (key, number), state)?], &mut part)?
                 }
                 _ => put_bytes(result, &mut part),
             }

@@ -8,8 +8,11 @@ mod blocks;
 mod distinct;
 mod grid;
 mod numbered;
+mod parked;
 mod partials;
 mod session;
+#[cfg(test)]
+mod session_tests;
 mod shift;
 mod sliced;
 mod view;

@@ -9,16 +9,19 @@ use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::{Error, Result};
 
 use super::grid::encode_bounds;
+use super::parked::{self, KEPT, Page, Parked};
 use super::session::Sessions;
 use super::session::timer_for;
 use super::shift::WallClock;
 use crate::aggregate::{Accumulators, Call, OpenCalls, Stored};
 use crate::row::token::{put_int, take_int};
 use crate::row::{Output, times};
-use crate::state::{Budget, Clock, Deadlines, Keys, RecordTable, RowsByKey};
+use crate::state::{Budget, Clock, Deadlines, Keys, Maxima, RecordTable, RowsByKey};
 use crate::stateful::Stateful;
 
 const VERSION: u8 = 1;
+/// A key with more sessions parks the older ones.
+const SESSIONS_MAX: usize = if cfg!(test) { 4 } else { 16 };
 /// The slot of a late row.
 const LATE: u32 = u32::MAX;
 
@@ -54,6 +57,11 @@ pub struct Numbered {
     open: RecordTable,
     contents: RecordTable,
     states: Option<Stored>,
+    /// The contents of each are its number.
+    parked: Parked,
+    /// The highest number that was ever parked. New sessions get higher ones.
+    parked_number: i64,
+    saved: Maxima,
     deadlines: Deadlines,
     wall: WallClock,
     /// In window time, like the sessions.
@@ -65,6 +73,7 @@ pub struct Numbered {
 impl Numbered {
     pub fn open(ctx: &OperatorContext, spec: &Sessions, calls: &[Call]) -> Result<Self> {
         let (accumulators, budget) = (Accumulators::merging(calls), Budget::default());
+        let mut parked_number = [-1];
         Ok(Numbered {
             ctx: ctx.clone(),
             spec: spec.clone(),
@@ -72,6 +81,9 @@ impl Numbered {
             contents: RecordTable::open(ctx, "session-contents", &budget)?,
             states: Stored::open(ctx, OpenCalls::merging(&accumulators)?, &budget)?,
             accumulators,
+            parked: Parked::open(ctx, spec.gap_ms)?,
+            saved: Maxima::open(ctx, format!("{}.number", parked::TABLE), &mut parked_number)?,
+            parked_number: parked_number[0],
             deadlines: Deadlines::bundling(ctx, "numbered-sessions")?,
             wall: spec.shift.wall_clock(),
             clock: Clock::open(ctx)?,
@@ -113,7 +125,7 @@ impl Numbered {
         for key in self.open.slots() {
             let (group, _, value) = self.open.get(key);
             let timer = read(value, &mut sessions)?;
-            let mut number = sessions.iter().map(|session| session.number).max().unwrap_or(-1);
+            let mut number = sessions.iter().map(|session| session.number).fold(self.parked_number, i64::max);
             for row in rows.of(key).iter().map(|row| *row as usize) {
                 let (start, end) = (times[row], times[row] + self.spec.gap_ms);
                 let first = sessions.partition_point(|session| session.end < start);
@@ -135,6 +147,9 @@ impl Numbered {
                 let session = &mut sessions[first];
                 (session.start, session.end) = (session.start.min(start), session.end.max(last_end));
             }
+            if sessions.len() > SESSIONS_MAX && !self.spec.is_processing_time {
+                self.park(key, &mut sessions, self.clock.of(group))?;
+            }
             self.store(key, timer, &sessions, self.clock.of(group))?;
         }
         let mut heirs = Vec::from_iter(self.contents.slots());
@@ -143,9 +158,88 @@ impl Numbered {
         Ok((slots, merges))
     }
 
+    /// Merges the accumulators in some slots, and then adds rows to their slots.
+    fn update(&mut self, merges: &[(u32, u32)], rows: Option<(&[u32], &ChangeBatch)>) -> Result<()> {
+        self.contents.fetch()?;
+        let rows = rows.map(|(slots, batch)| (slots, batch, self.accumulators.masks(batch)));
+        if let Some(states) = &mut self.states {
+            states.load(&self.contents, &self.accumulators)?;
+            merges.iter().try_for_each(|(into, from)| states.merge(*into, *from))?;
+            rows.iter().try_for_each(|(slots, batch, masks)| states.calls.update(slots, batch, masks))?;
+        }
+        for (into, from) in merges {
+            let later = std::mem::take(self.contents.value_mut(*from));
+            if !later.is_empty() {
+                self.accumulators.merge(self.contents.value_mut(*into), &later)?;
+            }
+        }
+        rows.iter().try_for_each(|(slots, batch, masks)| {
+            self.accumulators.add(&mut self.contents, slots, batch, masks)
+        })?;
+        merges.iter().for_each(|(_, from)| self.contents.value_mut(*from).clear());
+        self.states
+            .as_mut()
+            .map_or(Ok(()), |states| states.store(&mut self.contents, &self.accumulators, false))
+    }
+
+    fn park(&mut self, key: u32, sessions: &mut Vec<Session>, watermark: i64) -> Result<()> {
+        let (older, mut left) = (sessions.len() - KEPT, 0);
+        for at in 0..older {
+            let Session { start, end, number, .. } = sessions[at];
+            self.key.clear();
+            put_int(number, &mut self.key);
+            if self.parked.offer(
+                &self.open,
+                key,
+                parked::Session { start, end, contents: &self.key },
+                watermark,
+            )? {
+                self.parked_number = self.parked_number.max(number);
+            } else {
+                sessions[left] = sessions[at];
+                left += 1;
+            }
+        }
+        sessions.drain(left..older);
+        Ok(())
+    }
+
+    /// Returns sessions to their keys, which become the table's batch.
+    fn unpark(&mut self, page: &Page) -> Result<()> {
+        let ((keys, returned), mut sessions, mut merges) = (page.sessions(), Vec::new(), Vec::new());
+        self.open.begin()?;
+        let keys = self.open.touch_all(&keys);
+        self.open.fetch()?;
+        self.contents.begin()?;
+        let by_key = RowsByKey::new(&keys, self.open.slots().len());
+        for key in self.open.slots() {
+            let (group, _, value) = self.open.get(key);
+            let timer = read(value, &mut sessions)?;
+            sessions.extend(by_key.of(key).iter().map(|at| {
+                let parked::Session { start, end, mut contents } = returned[*at as usize];
+                Session { start, end, number: take_int(&mut contents), slot: None }
+            }));
+            sessions.sort_unstable_by_key(|session| (session.start, session.number));
+            sessions.dedup_by(|later, first| {
+                let touch = later.start <= first.end;
+                if touch {
+                    first.end = first.end.max(later.end);
+                    merges.push((self.contents_of(key, first), self.contents_of(key, later)));
+                }
+                touch
+            });
+            self.store(key, timer, &sessions, self.clock.of(group))?;
+        }
+        self.update(&merges, None)
+    }
+
     fn step(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         let watermark = self.wall.watermark(watermark);
-        if !self.deadlines.load_due(&mut self.open, watermark)? {
+        let mut until = watermark;
+        if let Some(page) = self.parked.take(watermark)? {
+            self.unpark(&page)?;
+            until = page.until;
+        } else if !self.deadlines.load_due(&mut self.open, watermark)? {
             self.clock.advance(watermark);
             return self.output.flush(out).map(|()| false);
         }
@@ -155,7 +249,7 @@ impl Numbered {
             if read(self.open.get(key).2, &mut sessions)? > watermark || sessions.is_empty() {
                 continue;
             }
-            let due = sessions.partition_point(|session| session.end - 1 <= watermark);
+            let due = sessions.partition_point(|session| session.end - 1 <= until);
             for session in &mut sessions[..due] {
                 ended.push((
                     key,
@@ -204,24 +298,7 @@ impl Stateful for Numbered {
             slots.retain(|slot| *slot != LATE);
             count(&self.ctx.metrics.late_records_dropped, times.len() - slots.len());
         }
-        self.contents.fetch()?;
-        let masks = self.accumulators.masks(&batch);
-        if let Some(states) = &mut self.states {
-            states.load(&self.contents, &self.accumulators)?;
-            merges.iter().try_for_each(|(into, from)| states.merge(*into, *from))?;
-            states.calls.update(&slots, &batch, &masks)?;
-        }
-        for (into, from) in &merges {
-            let later = std::mem::take(self.contents.value_mut(*from));
-            if !later.is_empty() {
-                self.accumulators.merge(self.contents.value_mut(*into), &later)?;
-            }
-        }
-        self.accumulators.add(&mut self.contents, &slots, &batch, &masks)?;
-        merges.iter().for_each(|(_, from)| self.contents.value_mut(*from).clear());
-        self.states
-            .as_mut()
-            .map_or(Ok(()), |states| states.store(&mut self.contents, &self.accumulators, false))
+        self.update(&merges, Some((&slots, &batch)))
     }
 
     fn resume(&mut self, out: &mut ColumnarOutput<'_>) -> Result<bool> {
@@ -248,6 +325,8 @@ impl Stateful for Numbered {
         self.states.iter_mut().try_for_each(Stored::freeze)?;
         self.contents.freeze()?;
         self.open.freeze()?;
+        self.parked.freeze()?;
+        self.saved.save(&[self.parked_number])?;
         self.deadlines.freeze()?;
         self.clock.freeze()
     }

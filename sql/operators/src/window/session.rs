@@ -11,12 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use super::grid::encode_bounds;
 use super::numbered::Numbered;
+use super::parked::{KEPT, Parked, Session};
 use super::shift::{Shift, WallClock};
 use crate::aggregate::{Accumulators, Call};
-use crate::row::token::{items, put_bytes, put_int, take_bytes, take_int};
+use crate::row::token::{items, put_bytes, put_int, take_int};
 use crate::row::{Encoder, Output, times};
 use crate::state::{Budget, Clock, Deadlines, KeyList, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
+
+/// A larger value parks its older sessions.
+const VALUE_BYTES_MAX: usize = if cfg!(test) { 100 } else { 512 };
 
 /// Emits the keys, the results or else the other columns of each row, and the window columns.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -32,36 +36,12 @@ pub struct Sessions {
     pub is_processing_time: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Session<'a> {
-    pub start: i64,
-    pub end: i64,
-    pub contents: &'a [u8],
-}
-
-impl<'a> Session<'a> {
-    pub fn all(mut bytes: &'a [u8]) -> impl Iterator<Item = Self> {
-        std::iter::from_fn(move || {
-            (!bytes.is_empty()).then(|| Session {
-                start: take_int(&mut bytes),
-                end: take_int(&mut bytes),
-                contents: take_bytes(&mut bytes),
-            })
-        })
-    }
-
-    fn put(self, to: &mut Vec<u8>) {
-        put_int(self.start, to);
-        put_int(self.end, to);
-        put_bytes(self.contents, to);
-    }
-}
-
 struct Merging {
     ctx: OperatorContext,
     spec: Sessions,
     accumulators: Option<Accumulators>,
     open: RecordTable,
+    parked: Parked,
     deadlines: Deadlines,
     wall: WallClock,
     /// In window time, like the sessions.
@@ -69,12 +49,17 @@ struct Merging {
     output: Output,
 }
 
+impl Sessions {
+    /// The calls, if each session has a row for their accumulators.
+    pub(super) fn numbered_calls(&self) -> Option<&[Call]> {
+        let is_open = |call: &Call| call.is_distinct || !call.function.is_basic();
+        self.calls.as_deref().filter(|calls| self.is_processing_time || calls.iter().any(is_open))
+    }
+}
+
 impl Spec for Sessions {
     fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        if let Some(calls) = &self.calls
-            && (self.is_processing_time
-                || calls.iter().any(|call| call.is_distinct || !call.function.is_basic()))
-        {
+        if let Some(calls) = self.numbered_calls() {
             return Ok(Box::new(Numbered::open(ctx, self, calls)?));
         }
         Ok(Box::new(Merging {
@@ -82,6 +67,7 @@ impl Spec for Sessions {
             spec: self.clone(),
             accumulators: self.calls.as_ref().map(|calls| Accumulators::new(calls, false)),
             open: RecordTable::open(ctx, "sessions", &Budget::default())?,
+            parked: Parked::open(ctx, self.gap_ms)?,
             deadlines: Deadlines::bundling(ctx, "sessions")?,
             wall: self.shift.wall_clock(),
             clock: Clock::open(ctx)?,
@@ -140,6 +126,46 @@ impl Merging {
         }
         Ok(())
     }
+
+    /// Merges sessions into the values of their keys, which become the table's batch. Only new ones get parked.
+    fn add(&mut self, owners: &KeyList, parts: &[Session<'_>], are_new: bool) -> Result<()> {
+        let mut buffer = Vec::new();
+        self.open.begin()?;
+        let owners = self.open.touch_all(owners);
+        self.open.fetch()?;
+        let (owners, mut new, mut merged) =
+            (RowsByKey::new(&owners, self.open.slots().len()), Vec::new(), Vec::new());
+        for slot in self.open.slots() {
+            new.extend(owners.of(slot).iter().map(|part| parts[*part as usize]));
+            new.sort_unstable();
+            let (group, _, mut value) = self.open.get(slot);
+            let timer = take_timer(&mut value);
+            let (mut old, mut new) = (Session::all(value).peekable(), new.drain(..).peekable());
+            let sorted = std::iter::from_fn(move || {
+                old.next_if(|old| new.peek().is_none_or(|new| old.start <= new.start)).or_else(|| new.next())
+            });
+            merged.clear();
+            let watermark = self.clock.of(group);
+            self.merge(sorted, watermark, &mut buffer, &mut merged)?;
+            if are_new && merged.len() > VALUE_BYTES_MAX {
+                self.park(slot, &merged, watermark, &mut buffer)?;
+                std::mem::swap(&mut merged, &mut buffer);
+            }
+            self.store(slot, timer, &merged, watermark)?;
+        }
+        Ok(())
+    }
+
+    fn park(&mut self, slot: u32, sessions: &[u8], watermark: i64, left: &mut Vec<u8>) -> Result<()> {
+        let older = Session::all(sessions).count().saturating_sub(KEPT);
+        left.clear();
+        for (at, session) in Session::all(sessions).enumerate() {
+            if at >= older || !self.parked.offer(&self.open, slot, session, watermark)? {
+                session.put(left);
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Stateful for Merging {
@@ -158,7 +184,6 @@ impl Stateful for Merging {
                 .enumerate()
                 .for_each(|(row, slot)| put_bytes(encoder.row(row, &mut buffer), buckets.value_mut(*slot)));
         }
-        self.open.begin()?;
         let (mut parts, mut owners) = (Vec::new(), KeyList::default());
         for (group, mut key, contents) in buckets.slots().map(|slot| buckets.get(slot)) {
             take_int(&mut key);
@@ -169,30 +194,17 @@ impl Stateful for Merging {
             let part = &mut parts[*slot as usize];
             (part.start, part.end) = (part.start.min(*time), part.end.max(time + gap_ms));
         }
-        let owners = self.open.touch_all(&owners);
-        self.open.fetch()?;
-        let (owners, mut new, mut merged) =
-            (RowsByKey::new(&owners, self.open.slots().len()), Vec::new(), Vec::new());
-        for slot in self.open.slots() {
-            new.extend(owners.of(slot).iter().map(|part| parts[*part as usize]));
-            new.sort_unstable();
-            let (group, _, mut value) = self.open.get(slot);
-            let timer = take_timer(&mut value);
-            let (mut old, mut new) = (Session::all(value).peekable(), new.drain(..).peekable());
-            let sorted = std::iter::from_fn(move || {
-                old.next_if(|old| new.peek().is_none_or(|new| old.start <= new.start)).or_else(|| new.next())
-            });
-            merged.clear();
-            let watermark = self.clock.of(group);
-            self.merge(sorted, watermark, &mut buffer, &mut merged)?;
-            self.store(slot, timer, &merged, watermark)?;
-        }
-        Ok(())
+        self.add(&owners, &parts, true)
     }
 
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         let watermark = self.wall.watermark(watermark);
-        if !self.deadlines.load_due(&mut self.open, watermark)? {
+        let mut until = watermark;
+        if let Some(page) = self.parked.take(watermark)? {
+            let (owners, parts) = page.sessions();
+            self.add(&owners, &parts, false)?;
+            until = page.until;
+        } else if !self.deadlines.load_due(&mut self.open, watermark)? {
             self.clock.advance(watermark);
             return self.output.flush(out).map(|()| false);
         }
@@ -204,7 +216,7 @@ impl Stateful for Merging {
             }
             left.clear();
             for session in Session::all(value) {
-                if session.end - 1 > watermark {
+                if session.end - 1 > until {
                     session.put(&mut left);
                     continue;
                 }
@@ -225,6 +237,7 @@ impl Stateful for Merging {
 
     fn freeze(&mut self) -> Result<()> {
         self.open.freeze()?;
+        self.parked.freeze()?;
         self.deadlines.freeze()?;
         self.clock.freeze()
     }

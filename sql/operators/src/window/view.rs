@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use flott_schema::Result;
+
 use super::grid::encode_bounds;
 use super::numbered;
+use super::parked::{self, Session};
 use super::partials::{Partials, Wanted};
-use super::session::{Session, Sessions};
+use super::session::Sessions;
 use super::sliced::Sliced;
 use crate::aggregate::{Accumulators, OpenCalls};
 use crate::row::token::{items, pairs, put_bytes, put_int, take_int};
 use crate::state::Clock;
-use crate::view::View;
+use crate::view::{KeyGroup, View};
 
 impl Sliced {
     /// `counts_distinct` says whether it is that of a [`CountingDistinct`](super::CountingDistinct).
@@ -59,39 +62,70 @@ impl Sliced {
     }
 }
 
+/// The sessions of each key, with those that are parked. They are in no order, and may touch.
+fn stored_sessions(group: &KeyGroup<'_>) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+    let mut all = BTreeMap::<Vec<u8>, Vec<u8>>::new();
+    group.chunks(parked::TABLE, |_, chunk| {
+        for (key, session) in pairs(chunk).filter(|(key, _)| group.wants(key)) {
+            all.entry(key.into()).or_default().extend_from_slice(session);
+        }
+        Ok(())
+    })?;
+    group.records("sessions", &mut |key, mut value| {
+        take_int(&mut value);
+        all.entry(key.into()).or_default().extend_from_slice(value);
+        Ok(())
+    })?;
+    let (mut sessions, mut number) = (Vec::new(), Vec::new());
+    group.records("numbered-sessions", &mut |key, value| {
+        numbered::read(value, &mut sessions)?;
+        let of_key = all.entry(key.into()).or_default();
+        for one in &sessions {
+            number.clear();
+            put_int(one.number, &mut number);
+            Session { start: one.start, end: one.end, contents: &number }.put(of_key);
+        }
+        Ok(())
+    })?;
+    Ok(all)
+}
+
 impl Sessions {
     pub fn view(&self) -> View {
         let (accumulators, wall) =
             (self.calls.as_deref().map(Accumulators::merging), self.shift.wall_clock());
+        let are_numbered = self.numbered_calls().is_some();
         View::new(self.keys, self.output.clone(), move |group, emit| {
             let (open, mut window) = (accumulators.as_ref().map(OpenCalls::merging).transpose()?, Vec::new());
-            let mut session = |key: &[u8], (start, end), stored_key: &[u8], contents: &[u8]| {
-                encode_bounds(wall.bounds(start, end), &mut window);
-                match accumulators.as_ref().zip(open.as_ref()) {
-                    Some((accumulators, open)) => {
-                        emit(&[key, &open.results_of(accumulators, group, (stored_key, contents))?, &window])
+            for (key, sessions) in stored_sessions(group)? {
+                let mut sessions = Vec::from_iter(Session::all(&sessions));
+                sessions.sort_unstable();
+                let mut sessions = sessions.into_iter().peekable();
+                while let Some(Session { start, mut end, .. }) = sessions.peek().copied() {
+                    let mut parts = Vec::new();
+                    while let Some(next) = sessions.next_if(|next| next.start <= end) {
+                        end = end.max(next.end);
+                        parts.push(if are_numbered {
+                            let numbered = [&key, next.contents].concat();
+                            (numbered.clone(), group.record("session-contents", &numbered)?)
+                        } else {
+                            (key.clone(), next.contents.to_vec())
+                        });
                     }
-                    None => items(contents).try_for_each(|row| emit(&[key, row, &window])),
+                    encode_bounds(wall.bounds(start, end), &mut window);
+                    match accumulators.as_ref().zip(open.as_ref()) {
+                        Some((accumulators, open)) => {
+                            let value = open.merged(accumulators, group, &parts)?;
+                            emit(&[&key, &open.results_of(accumulators, group, (&key, &value))?, &window])?
+                        }
+                        None => parts
+                            .iter()
+                            .flat_map(|(_, rows)| items(rows))
+                            .try_for_each(|row| emit(&[&key, row, &window]))?,
+                    }
                 }
-            };
-            group.records("sessions", &mut |key, mut value| {
-                take_int(&mut value);
-                Session::all(value).try_for_each(|one| session(key, (one.start, one.end), key, one.contents))
-            })?;
-            group.records("numbered-sessions", &mut |key, value| {
-                let mut sessions = Vec::new();
-                numbered::read(value, &mut sessions)?;
-                sessions.into_iter().try_for_each(|one| {
-                    let mut numbered = key.to_vec();
-                    put_int(one.number, &mut numbered);
-                    session(
-                        key,
-                        (one.start, one.end),
-                        &numbered,
-                        &group.record("session-contents", &numbered)?,
-                    )
-                })
-            })
+            }
+            Ok(())
         })
     }
 }
