@@ -5,7 +5,9 @@
 //! slice's time and an empty row.
 
 use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
 
+use arrow_buffer::ScalarBuffer;
 use hashbrown::HashSet;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
@@ -17,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::changes::Change;
 use super::meeting::Meeting;
 use super::pairs::Shape;
-use super::partners::COUNT_BYTES;
+use super::partners::{COUNT_BYTES, Partners};
 use super::side::{Place, Side};
 use crate::lists::{entries, put_entry};
 use crate::row::token::{put_bytes, put_int, skip, take_int};
@@ -56,6 +58,49 @@ fn suffix(slice: i64) -> Vec<u8> {
     suffix
 }
 
+/// Picks the rows of a key's value that are near enough in time to those of a batch.
+pub struct Nearby {
+    times: ScalarBuffer<i64>,
+    span_ms: i64,
+    /// The deadlines that any row of the batch can match.
+    wanted: RangeInclusive<i64>,
+    /// Of each decoded row.
+    deadlines: Vec<i64>,
+}
+
+impl Nearby {
+    pub fn decode(
+        &mut self,
+        partners: &mut Partners,
+        stored: &mut Side,
+        key: &[u8],
+        place: Place,
+    ) -> Result<()> {
+        let mut skipped_bytes = 0;
+        partners.add_if(stored, key, place, |mut row| {
+            // An empty row is the mark.
+            let deadline =
+                (!row.is_empty()).then(|| take_int(&mut row)).filter(|at| self.wanted.contains(at));
+            match deadline {
+                Some(deadline) => self.deadlines.push(deadline),
+                None => skipped_bytes += row.len(),
+            }
+            deadline.is_some()
+        })?;
+        // They are in memory too, so they count for the size of the next part.
+        partners.bytes += skipped_bytes;
+        Ok(())
+    }
+
+    /// Drops the first and the last candidates that a row cannot match. They are stored roughly in the order of time.
+    #[inline]
+    pub fn narrow(&self, row: usize, candidates: Range<u32>) -> Range<u32> {
+        let wanted = self.times[row]..=self.times[row] + self.span_ms;
+        let mut near = candidates.filter(|at| wanted.contains(&self.deadlines[*at as usize]));
+        near.next().map_or(0..0, |first| first..near.next_back().unwrap_or(first) + 1)
+    }
+}
+
 impl Interval {
     pub fn open(ctx: &OperatorContext, shape: &Shape, expiry: [Expiry; 2]) -> Result<Self> {
         let compares_one_time = |side: usize| {
@@ -86,6 +131,19 @@ impl Interval {
         self.expiry[0].delay_ms.max(self.expiry[1].delay_ms).max(0) + rounding
     }
 
+    /// A partner's deadline is neither before a row's time, nor more than this after it.
+    fn span_ms(&self) -> i64 {
+        self.expiry[0].delay_ms + self.expiry[1].delay_ms
+    }
+
+    /// `None` if the bounds may relate other columns.
+    pub fn nearby(&self, side: usize, batch: &ChangeBatch) -> Result<Option<Nearby>> {
+        let (times, span_ms) = (times(&batch.columns()[self.expiry[side].time])?, self.span_ms());
+        let ends = times.iter().min().zip(times.iter().max()).filter(|_| self.has_slices);
+        let wanted = ends.map(|(first, last)| *first..=last + span_ms);
+        Ok(wanted.map(|wanted| Nearby { times, span_ms, wanted, deadlines: Vec::new() }))
+    }
+
     fn slice_of(&self, deadline: i64) -> i64 {
         deadline + (-deadline).rem_euclid(self.granule_ms)
     }
@@ -106,9 +164,8 @@ impl Interval {
         let times = times(&meeting.batch.columns()[self.expiry[meeting.side].time])?;
         let mut wanted: BTreeMap<(u32, i64), Vec<Change>> = BTreeMap::new();
         for (slot, change) in changes {
-            // A partner's deadline is neither before this row's time, nor later than both delays after it.
             let time = times[change.row()];
-            let last = self.slice_of(time + self.expiry[0].delay_ms + self.expiry[1].delay_ms);
+            let last = self.slice_of(time + self.span_ms());
             for slice in (self.slice_of(time)..=last).step_by(self.granule_ms as usize) {
                 wanted.entry((slot, slice)).or_default().push(change);
             }

@@ -272,14 +272,15 @@ impl Joining {
         // For each slot, its candidates, and its positions in `later` if it has more.
         let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
         let reach = if self.searches[1 - side].is_some() { Reach::Searched } else { Reach::All };
+        let mut nearby = self.interval.as_ref().map_or(Ok(None), |interval| interval.nearby(side, &batch))?;
         for (slot, Found { mut at_hand, pages }) in probed {
             let (start, first) = (partners.rows(), later.len() as u32);
             let log =
                 at_hand[0].take_if(|at| reach == Reach::Searched && other.is_large_log(*at, SMALL_LOG_BYTES));
-            at_hand
-                .into_iter()
-                .flatten()
-                .try_for_each(|at| partners.add(other, keys.get(slot).1, at).map(drop))?;
+            at_hand.into_iter().flatten().try_for_each(|at| match &mut nearby {
+                Some(nearby) => nearby.decode(partners, other, keys.get(slot).1, at),
+                None => partners.add(other, keys.get(slot).1, at).map(drop),
+            })?;
             let more =
                 pages.or(at_hand[0].filter(|at| self.interval.is_some() && Interval::is_sliced(other, *at)));
             for place in log.into_iter().chain(more) {
@@ -290,7 +291,10 @@ impl Joining {
         self.part_rows[side] = part_rows(batch.len(), slot_count, partners.bytes + 1);
         let mut unfinished = Vec::new();
         let run = |&change: &Change| {
-            let (candidates, more) = candidates[slots[change.row()] as usize].clone();
+            let (mut candidates, more) = candidates[slots[change.row()] as usize].clone();
+            if let Some(nearby) = &nearby {
+                candidates = nearby.narrow(change.row(), candidates);
+            }
             let is_last = more.is_empty();
             if !is_last {
                 more.for_each(|at| later[at as usize].3.push(change));

@@ -387,6 +387,9 @@ fn an_interval_join_compares_a_row_only_with_those_near_it() {
     let rows = Vec::from_iter((0..1000).map(|time| format!("+I 1 0 {time}")));
     let pairs = driven.push(0, &rows).len() + driven.push(1, &rows).len();
     assert!(pairs > 11_900 && COMPARED.get() < 3 * pairs, "{pairs} {}", COMPARED.get());
+    COMPARED.set(0);
+    assert!(driven.push(1, &["+I 1 0 -50", "+I 1 0 2000"]).is_empty());
+    assert_eq!(COMPARED.get(), 0, "the first rows of a key are in no slice");
 }
 
 #[test]
