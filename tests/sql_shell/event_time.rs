@@ -44,6 +44,18 @@ fn files_that_overlap_in_time_lose_no_row() {
 }
 
 #[test]
+fn a_view_over_files_keeps_the_versions_of_the_file_that_is_read_last() {
+    let root = tempfile::tempdir().unwrap();
+    add(root.path(), "a", 1, 10..20);
+    add(root.path(), "b", 1, 0..10);
+    let query = "CREATE VIEW keyed AS SELECT YEAR(ts) AS k, ts FROM t;
+        CREATE VIEW v AS SELECT k, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM keyed) WHERE n = 1;
+        SELECT a.ts = b.ts AS same FROM keyed a JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.k = b.k";
+    let rows = run(&mut sql(&["-p", "1", "-e", &over(root.path(), "", query)])).succeeded();
+    assert_eq!(rows.matches("TRUE").count(), 20, "{rows}");
+}
+
+#[test]
 fn windows_over_a_monitored_folder_close_whole_whichever_tasks_get_files() {
     let idling = format!("{MONITORED}, 'scan.watermark.idle-timeout' = '1 ms'");
     for (tasks, chains, options) in [("1", true, &*idling), ("3", true, MONITORED), ("3", false, MONITORED)] {

@@ -166,6 +166,10 @@ impl Scan for Listed {
     fn is_rereadable(&self) -> bool {
         self.is_bounded() && !matches!(self.on_bad_record, OnBadRecord::DeadLetter(_))
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        true
+    }
 }
 
 impl Lookup for Listed {

@@ -255,6 +255,14 @@ impl Scan for Reading {
         let stores_bad = matches!(self.decoding.on_bad_record, OnBadRecord::DeadLetter(_));
         self.is_bounded() && self.changes() == Changelog::Append && !stores_bad
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        let has_second = |mut splits: FileEnumerator| {
+            (0..2).all(|_| matches!(splits.next_split(0), Ok(Assignment::Split(_))))
+        };
+        let files = FileSource::new(self, &self.table.columns).files;
+        !self.is_bounded() || any_kind!(files, files => files.enumerator(1)).is_ok_and(has_second)
+    }
 }
 
 impl Lookup for Reading {

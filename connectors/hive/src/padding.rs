@@ -96,6 +96,10 @@ impl Scan for Trimmed<Box<dyn Scan>> {
     fn is_rereadable(&self) -> bool {
         self.0.is_rereadable()
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        self.0.has_unordered_splits()
+    }
 }
 
 impl Lookup for Trimmed<Arc<dyn Lookup>> {

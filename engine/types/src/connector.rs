@@ -217,6 +217,12 @@ pub trait Scan {
         true
     }
 
+    /// Whether the order of its rows depends on how tasks take its files or parts. Only the client asks.
+    #[doc(hidden)]
+    fn has_unordered_splits(&self) -> bool {
+        false
+    }
+
     /// Set if the scan can share its source with others of the job.
     fn shared(&self) -> Option<SharedScan> {
         None

@@ -148,6 +148,8 @@ impl Revision {
     pub(crate) const SLICES_DISTINCT_SUMS: Revision = Revision(5);
     /// A capture with a watermark turns chaining on.
     pub(crate) const CHAINS_CAPTURES: Revision = Revision(6);
+    /// A temporal join keeps all versions of a view over several files.
+    pub(crate) const ORDERS_VERSIONS: Revision = Revision(7);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -157,7 +159,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::CHAINS_CAPTURES
+        Revision::ORDERS_VERSIONS
     }
 }
 

@@ -322,4 +322,8 @@ impl Scan for Unmeasured {
     fn shared(&self) -> Option<SharedScan> {
         self.0.shared()
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        self.0.has_unordered_splits()
+    }
 }

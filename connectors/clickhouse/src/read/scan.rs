@@ -73,6 +73,10 @@ impl Scan for TableScan {
         (limit.is_some() || !pushdown.conditions.is_empty())
             .then(|| Box::new(TableScan { pushdown, ..self.clone() }) as _)
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        true
+    }
 }
 
 impl Query for TableScan {

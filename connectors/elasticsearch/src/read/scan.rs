@@ -67,6 +67,10 @@ impl Scan for IndexScan {
         let columns = to_decode(&self.index.columns, &request.needed, &self.on_bad_row);
         Ok(self.node.source(env, self.source(columns), request))
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        true
+    }
 }
 
 const VERSION: u32 = 1;

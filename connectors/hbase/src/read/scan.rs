@@ -75,6 +75,10 @@ impl Scan for TableScan {
         let columns = to_decode(&self.layout.columns, &request.needed, &self.on_bad_row);
         Ok(self.node.source(env, self.source(columns), request))
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        true
+    }
 }
 
 const VERSION: u8 = 1;

@@ -141,6 +141,10 @@ impl Scan for TableScan {
         let Reading { address, span, .. } = self.is_bounded().then(|| self.reading.clone())?;
         in_time(move || Some(Statistics::new(span.rows(&address.load().ok()?.metadata)?, Vec::new())))
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        true
+    }
 }
 
 #[derive(Clone)]

@@ -101,6 +101,10 @@ impl Scan for TableScan {
             (rows > 0).then(|| Statistics::new(rows as f64, Vec::new()))
         })
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        true
+    }
 }
 
 impl Query for TableScan {

@@ -73,6 +73,10 @@ impl Scan for CollectionScan {
         (filter.is_some() || limit.is_some())
             .then(|| Box::new(CollectionScan { filter, pinned, limit, ..self.clone() }) as _)
     }
+
+    fn has_unordered_splits(&self) -> bool {
+        true
+    }
 }
 
 impl Query for CollectionScan {

@@ -12,6 +12,14 @@ use super::node::{Node, State, Step, joined_names};
 use super::operator::Operator;
 use crate::exprs::{ExprExt, all_of, columns, intern, widened_column};
 use crate::logical::{JoinKey, Joining, Op, Origin, Rel, Temporal};
+use crate::settings::Revision;
+
+fn reads_unordered_splits(rel: &Rel) -> bool {
+    match &rel.op {
+        Op::Scan(source) => source.scan.has_unordered_splits(),
+        _ => rel.inputs.iter().any(reads_unordered_splits),
+    }
+}
 
 /// The equalities, first one for each column of the versions' key, and the other conditions.
 fn split(rel: &Rel, join: &Temporal) -> Result<(Vec<JoinKey>, Vec<Expr>)> {
@@ -72,7 +80,10 @@ impl Lowering<'_> {
         };
         let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);
         let condition = all_of(rest).map(|all| all.remap(|at| positions[at]));
-        let only_newer = join.origin == Origin::Deduplication { only_newer: true };
+        // Flink drops a version that arrives after a newer one. Among files, that would depend on timing.
+        let only_newer = join.origin == Origin::Deduplication { only_newer: true }
+            && !(self.settings.revision >= Revision::ORDERS_VERSIONS
+                && reads_unordered_splits(&rel.inputs[1]));
         let detail = format!(
             "type=[{}], on=[{}], time=[{}], versions=[{}{}]",
             if join.is_outer { "left" } else { "inner" },
