@@ -86,6 +86,22 @@ env.execute()
     assert sorted(lines) == ["(be,2)", "(not,1)", "(or,1)", "(to,2)"]
 
 
+@pytest.mark.parametrize("chaining, paths", [("true", [f"in/{at}" for at in range(3)]), ("false", ["in"])])
+def test_files_that_overlap_in_time_lose_no_row(tmp_path, chaining, paths):
+    (tmp_path / "in").mkdir()
+    for at in range(3):
+        (tmp_path / f"in/{at}").write_text("".join(f"{time}\n" for time in range(0, 9000, 10 ** at)))
+    (tmp_path / "job.py").write_text(f"""{START}
+source = FileSource.for_record_stream_format(StreamFormat.text_line_format(), *{paths}).build()
+lines = env.from_source(source, WatermarkStrategy.for_monotonous_timestamps().with_timestamp_assigner(lambda line, _: int(line)))
+lines.map(lambda _: 1).window_all(TumblingEventTimeWindows.of(3000)).reduce(lambda one, other: one + other).print()
+env.execute()
+""")
+    settings = [f"-Dpipeline.operator-chaining.enabled={chaining}", "-Dpipeline.auto-watermark-interval=1ms"]
+    done = flott_run("-p", "1", *settings, "job.py", cwd=tmp_path)
+    assert done.stdout.split() == ["3330"] * 3, done.stderr
+
+
 def test_the_name_pyflink_is_not_installed():
     done = subprocess.run([sys.executable, "-c", "import flott.datastream.api, flott.tableapi, pyflink"], capture_output=True, text=True)
     assert "No module named 'pyflink'" in done.stderr

@@ -37,6 +37,9 @@ class Stage:
     route: str = "forward"
     table: TableRows | None = None
     has_clock: bool = False
+    # The input from each path of its source. With watermarks it runs once for each, since a union would mix their times.
+    paths: list[str] = field(default_factory=list)
+    path_views: list[str] = field(default_factory=list)
 
 
 @dataclass
@@ -55,6 +58,10 @@ class TableOfStream(NamedTuple):
     edges: Sequence[Edge]
     number: int
     define: Callable[[Translation], str]
+
+
+def of_path(name: str, at: int) -> str:
+    return f"{name}-path{at + 1}" if at else name
 
 
 def digest(text: str) -> str:
@@ -93,6 +100,7 @@ class Translation:
         self.stages: list[Stage] = []
         self.places: dict[Node, Place] = {}
         self.tables: dict[Node, Query] = {}
+        self.scans: dict[Node, list[str]] = {}
         self.names: dict[Node, str] = {}
         self.paths: dict[Node, str] = {}
         self.counts: Counter[str] = Counter()
@@ -152,10 +160,11 @@ class Translation:
             if node.watermarks and node.watermarks.delay_ms is not None:
                 columns.append(f"WATERMARK FOR {TIME} AS {delayed(TIME, node.watermarks)}")
                 more |= {"scan.watermark.idle-timeout": f"{node.watermarks.idle_ms} ms"} if node.watermarks.idle_ms else {}
-        tables = [self.name(node) + (f"-path{at + 1}" if at else "") for at in range(len(source.options))]
+        tables = [of_path(self.name(node), at) for at in range(len(source.options))]
         for name, options in zip(tables, source.options, strict=True):
             self.create_table(name, columns, options | more)
-        query = " UNION ALL ".join(f"SELECT * FROM {identifier(name)}" for name in tables)
+        self.scans[node] = [f"SELECT * FROM {identifier(name)}" for name in tables]
+        query = " UNION ALL ".join(self.scans[node])
         self.tables[node] = Query(query, names, "$time" if source.time_key else None, is_atomic=not source.type.names)
 
     def tasks_of(self, node: Node) -> int | None:
@@ -185,7 +194,9 @@ class Translation:
         stage.route = "rebalance" if is_single and stage.tasks != 1 else route
         if len(node.inputs) == 1 and route != "key" and (table := self.tables.get(first.node)):
             time = f"{identifier(table.time)} AS {TIME}" if table.time else NO_TIME
-            stage.inputs[0].append(f"SELECT {time}, {', '.join(map(identifier, table.columns))} FROM ({table.sql})")
+            selected = f"SELECT {time}, {', '.join(map(identifier, table.columns))}"
+            stage.inputs[0].append(f"{selected} FROM ({table.sql})")
+            stage.paths = [f"{selected} FROM ({scan})" for scan in self.scans.get(first.node, [])]
             stage.table = TableRows(None if table.is_atomic else table.columns[table.has_kind :], table.has_kind)
         else:
             for edge in node.inputs:
@@ -211,7 +222,11 @@ class Translation:
         if not strategy or strategy.delay_ms is None or self.is_batch:
             return f"{rows} = {tag}"
         if not place.marker:
-            return f"SELECT * FROM {with_watermarks(f'{rows} = {tag}', time, delayed(time, strategy), stage.tasks, strategy.idle_ms)}"
+            if len(stage.paths) > 1:
+                stage.path_views = [f"{stage.view[:-1]}-path{at + 1}`" for at in range(len(stage.paths))]
+            each = (f"SELECT tag, {TIME}, {columns} FROM {view} WHERE tag = {tag}" for view in stage.path_views or [stage.view])
+            marked = (with_watermarks(one, time, delayed(time, strategy), stage.tasks, strategy.idle_ms) for one in each)
+            return " UNION ALL ".join(f"SELECT * FROM {one}" for one in marked)
         place.marker.node.markers_in_use.add(place.marker.tag)
         rows += f" IN ({tag}, {self.tag(place.marker, Output(PICKLED))})"
         watermark = f"CASE WHEN tag = {tag} THEN {delayed(time, strategy)} ELSE {time} END"
@@ -270,12 +285,19 @@ class Translation:
             chain = Chain(name, stage.link, stage.outputs, is_keyed, stage.table, self.is_batch, sorts)
             clock = [f"{CLOCK} TIMESTAMP(3)"] * stage.has_clock
             result = f"ROW<{', '.join(['tag INT', 'k BYTES', f'{TIME} TIMESTAMP_LTZ(3)', 'v BYTES', *stage.columns, *clock])}>"
-            first, *others = (f"TABLE ({' UNION ALL '.join(queries)})" for queries in stage.inputs if queries)
-            arguments = [first, *map(literal, [name, result, stage.route, stage.tasks or 0]), *others]
-            statements = [
-                f"DROP TEMPORARY SYSTEM FUNCTION IF EXISTS {identifier(name)}",
-                f"CREATE TEMPORARY SYSTEM FUNCTION {identifier(name)} AS {literal(self.store(name, chain))} LANGUAGE PYTHON",
-                f"CREATE OR REPLACE TEMPORARY VIEW {stage.view} AS SELECT * FROM TABLE(PROCESS_STREAM({', '.join(arguments)}))",
-            ]
+            first, *others = (" UNION ALL ".join(queries) for queries in stage.inputs if queries)
+            stored, statements = literal(self.store(name, chain)), []
+            copies = zip(stage.path_views, stage.paths, strict=True) if stage.path_views else [(stage.view, first)]
+            for at, (view, rows) in enumerate(copies):
+                own = of_path(name, at)
+                settings = map(literal, [own, result, stage.route, stage.tasks or 0])
+                arguments = [f"TABLE ({rows})", *settings, *(f"TABLE ({other})" for other in others)]
+                statements += [
+                    f"DROP TEMPORARY SYSTEM FUNCTION IF EXISTS {identifier(own)}",
+                    f"CREATE TEMPORARY SYSTEM FUNCTION {identifier(own)} AS {stored} LANGUAGE PYTHON",
+                    f"CREATE OR REPLACE TEMPORARY VIEW {view} AS SELECT * FROM TABLE(PROCESS_STREAM({', '.join(arguments)}))",
+                ]
+            if union := " UNION ALL ".join(f"SELECT * FROM {view}" for view in stage.path_views):
+                statements.append(f"CREATE OR REPLACE TEMPORARY VIEW {stage.view} AS {union}")
             views.append((stage.head.number, 0, statements))
         return self.definitions + [statement for *_, own in sorted(views, key=lambda view: view[:2]) for statement in own]

@@ -146,8 +146,8 @@ impl Revision {
     pub(crate) const SEVERAL_NEAREST: Revision = Revision(4);
     /// Overlapping windows are sliced also with distinct sums and averages.
     pub(crate) const SLICES_DISTINCT_SUMS: Revision = Revision(5);
-    /// A capture with a watermark turns chaining on.
-    pub(crate) const CHAINS_CAPTURES: Revision = Revision(6);
+    /// The watermarks of a capture or of a stream job turn chaining on.
+    pub(crate) const CHAINS_WATERMARKS: Revision = Revision(6);
     /// A temporal join keeps all versions of a view over several files.
     pub(crate) const ORDERS_VERSIONS: Revision = Revision(7);
 

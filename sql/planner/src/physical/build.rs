@@ -160,7 +160,7 @@ impl Plan {
                     }
                     self.guarded(at, rows)?
                 }
-                Step::Stream(step) => step.build(&all, &name, &uid),
+                Step::Stream(step) => step.build(self, &all, &name, &uid),
                 Step::Batch(step) => step.build(self, at, &all, &name, &uid)?,
                 Step::HashJoin(step) => step.build(self, at, &all, &name, &mut senders, &links)?.uid(&uid),
                 Step::Unnest(step) => step.build(self, at, input(), &name, &mut senders)?.uid(&uid),

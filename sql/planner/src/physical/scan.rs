@@ -91,10 +91,8 @@ impl<'a> Scans<'a> {
         };
         let (positions, members): (Vec<usize>, Vec<_>) = self.sources.keys().filter_map(member).unzip();
         // Only the capture's own task knows when its snapshot ends, which the watermarks wait for.
-        if self.plan.settings.revision >= Revision::CHAINS_CAPTURES
-            && positions.iter().any(|at| self.source(*at).watermark.is_some())
-        {
-            env.configure(|options| options.chaining = true);
+        if positions.iter().any(|at| self.source(*at).watermark.is_some()) {
+            self.plan.chain_watermarks(env);
         }
         let streams = (first.build)(env, members)?;
         self.built.extend(positions.into_iter().zip(streams));
@@ -189,6 +187,13 @@ impl Plan {
             inputs.iter().for_each(|input| orders[*input] |= keeps);
         }
         orders
+    }
+
+    /// For watermarks that a later operator makes. They wait for their source only in its task.
+    pub(super) fn chain_watermarks(&self, env: &StreamEnv) {
+        if self.settings.revision >= Revision::CHAINS_WATERMARKS {
+            env.configure(|options| options.chaining = true);
+        }
     }
 
     /// For each node, the columns and tables that the watermarks below it are computed from.

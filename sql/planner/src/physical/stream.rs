@@ -63,10 +63,13 @@ impl StreamStep {
         }
     }
 
-    pub(super) fn build(&self, inputs: &[&ChangeStream], name: &str, uid: &str) -> ChangeStream {
+    pub(super) fn build(&self, plan: &Plan, inputs: &[&ChangeStream], name: &str, uid: &str) -> ChangeStream {
         match self {
             StreamStep::Process(step) => process(step, inputs, uid),
-            StreamStep::Watermarks(step) => watermarks(*step, inputs[0], name, uid),
+            StreamStep::Watermarks(step) => {
+                plan.chain_watermarks(inputs[0].env());
+                watermarks(*step, inputs[0], name, uid)
+            }
         }
     }
 }
