@@ -11,6 +11,9 @@ use crate::servers::sql::Script;
 const MINUTES: &str =
     "SELECT MINUTE(window_start) AS m, COUNT(*) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE)
      GROUP BY window_start, window_end";
+const VERSIONS: &str = "CREATE VIEW keyed AS SELECT YEAR(ts) AS k, ts FROM t;
+    CREATE VIEW v AS SELECT k, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM keyed) WHERE n = 1;";
+const AS_OF: &str = "JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.k = b.k";
 const MONITORED: &str = ", 'source.monitor-interval' = '100 ms'";
 
 /// Each file has a row for each second, in order. They appear together.
@@ -48,11 +51,36 @@ fn a_view_over_files_keeps_the_versions_of_the_file_that_is_read_last() {
     let root = tempfile::tempdir().unwrap();
     add(root.path(), "a", 1, 10..20);
     add(root.path(), "b", 1, 0..10);
-    let query = "CREATE VIEW keyed AS SELECT YEAR(ts) AS k, ts FROM t;
-        CREATE VIEW v AS SELECT k, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM keyed) WHERE n = 1;
-        SELECT a.ts = b.ts AS same FROM keyed a JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.k = b.k";
-    let rows = run(&mut sql(&["-p", "1", "-e", &over(root.path(), "", query)])).succeeded();
+    let rows = run(&mut sql(&[
+        "-p",
+        "1",
+        "-e",
+        &over(root.path(), "", &format!("{VERSIONS} SELECT a.ts = b.ts AS same FROM keyed a {AS_OF}")),
+    ]))
+    .succeeded();
     assert_eq!(rows.matches("TRUE").count(), 20, "{rows}");
+}
+
+#[test]
+fn an_edited_temporal_join_keeps_its_versions_although_their_folder_has_grown() {
+    let root = tempfile::tempdir().unwrap();
+    let job = |more: u32| {
+        let insert = format!(
+            "{VERSIONS} CREATE TABLE shown (n BIGINT) WITH ('connector' = 'print');
+             CREATE TABLE a (k BIGINT, n INT, ts AS TIMESTAMPADD(SECOND, n, TIMESTAMP '2026-02-01 00:00:00'), WATERMARK FOR ts AS ts)
+               WITH ('connector' = 'datagen', 'rows-per-second' = '20', 'fields.k.min' = '2026', 'fields.k.max' = '2026',
+                 'fields.n.kind' = 'sequence', 'fields.n.start' = '0', 'fields.n.end' = '999999');
+             INSERT INTO shown SELECT SECOND(b.ts) + {more} FROM a {AS_OF}"
+        );
+        over(root.path(), "", &insert)
+    };
+    add(root.path(), "a", 1, 0..10);
+    let mut script = Script::start(&job(100));
+    script.wait_for("[109]");
+    script.wait_for_checkpoint();
+    add(root.path(), "b", 1, 0..1);
+    script.restore_as(&job(200));
+    script.wait_for("[209]");
 }
 
 #[test]

@@ -289,6 +289,10 @@ impl Terms {
         (columns, filters): (&mut Vec<Term>, &mut Vec<Term>),
     ) -> Value {
         let mut operator = operator.clone();
+        // It depends on the files that exist now, and either way reads the same state.
+        if let Operator::TemporalJoin { spec, .. } = &mut operator {
+            spec.only_newer = false;
+        }
         if let Some(calls) = calls(&operator) {
             let input = columns.clone();
             columns.truncate(keys);
