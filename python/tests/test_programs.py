@@ -86,18 +86,22 @@ env.execute()
     assert sorted(lines) == ["(be,2)", "(not,1)", "(or,1)", "(to,2)"]
 
 
-@pytest.mark.parametrize("chaining, paths", [("true", [f"in/{at}" for at in range(3)]), ("false", ["in"])])
-def test_files_that_overlap_in_time_lose_no_row(tmp_path, chaining, paths):
+PATHS = [f"in/{at}" for at in range(3)]
+
+
+@pytest.mark.parametrize("chains, paths, more", [(True, PATHS, ""), (True, PATHS, ".monitor_continuously(99)"), (False, ["in"], "")])
+def test_files_that_overlap_in_time_lose_no_row(tmp_path, chains, paths, more):
     (tmp_path / "in").mkdir()
     for at in range(3):
-        (tmp_path / f"in/{at}").write_text("".join(f"{time}\n" for time in range(0, 9000, 10 ** at)))
+        (tmp_path / f"in/{at}").write_text("".join(f"{time}\n" for time in range(0, 9001, 10 ** at)))
     (tmp_path / "job.py").write_text(f"""{START}
-source = FileSource.for_record_stream_format(StreamFormat.text_line_format(), *{paths}).build()
+source = FileSource.for_record_stream_format(StreamFormat.text_line_format(), *{paths}){more}.build()
 lines = env.from_source(source, WatermarkStrategy.for_monotonous_timestamps().with_timestamp_assigner(lambda line, _: int(line)))
-lines.map(lambda _: 1).window_all(TumblingEventTimeWindows.of(3000)).reduce(lambda one, other: one + other).print()
-env.execute()
+counts = lines.map(lambda _: 1).window_all(TumblingEventTimeWindows.of(3000)).reduce(lambda one, other: one + other)
+with counts.execute_and_collect() as rows:
+    print(next(rows), next(rows), next(rows))
 """)
-    settings = [f"-Dpipeline.operator-chaining.enabled={chaining}", "-Dpipeline.auto-watermark-interval=1ms"]
+    settings = [f"-Dpipeline.operator-chaining.enabled={str(chains).lower()}", "-Dpipeline.auto-watermark-interval=1ms"]
     done = flott_run("-p", "1", *settings, "job.py", cwd=tmp_path)
     assert done.stdout.split() == ["3330"] * 3, done.stderr
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
+from ..errors import warn
 from ..stage.chain import Chain, Link, Output, TableRows
 from ..stage.endpoints import SinkStage, SourceStage
 from ..stage.operators import AsyncCalls, Identity, Operator
@@ -37,9 +38,21 @@ class Stage:
     route: str = "forward"
     table: TableRows | None = None
     has_clock: bool = False
-    # The input from each path of its source. With watermarks it runs once for each, since a union would mix their times.
+    # The input from each path of its source. If those are monitored and get watermarks, it runs once for each.
     paths: list[str] = field(default_factory=list)
     path_views: list[str] = field(default_factory=list)
+
+    def keeps_paths_apart(self, strategy: WatermarkStrategy) -> bool:
+        """A union of paths mixes their times. Bounded ones stay in it, and so get no watermark before their end."""
+        if len(self.paths) <= 1 or self.path_views:
+            return True
+        source = self.head.inputs[0].node
+        if "source.monitor-interval" not in source.work.options[0]:
+            return False
+        if not strategy.idle_ms:
+            warn(f"the watermark of '{source.name}' waits for each of its paths; if one may get no new files, use with_idleness")
+        self.path_views = [f"{self.view[:-1]}-path{at + 1}`" for at in range(len(self.paths))]
+        return True
 
 
 @dataclass
@@ -222,10 +235,9 @@ class Translation:
         if not strategy or strategy.delay_ms is None or self.is_batch:
             return f"{rows} = {tag}"
         if not place.marker:
-            if len(stage.paths) > 1:
-                stage.path_views = [f"{stage.view[:-1]}-path{at + 1}`" for at in range(len(stage.paths))]
+            watermark = delayed(time, strategy) if stage.keeps_paths_apart(strategy) else NO_TIME
             each = (f"SELECT tag, {TIME}, {columns} FROM {view} WHERE tag = {tag}" for view in stage.path_views or [stage.view])
-            marked = (with_watermarks(one, time, delayed(time, strategy), stage.tasks, strategy.idle_ms) for one in each)
+            marked = (with_watermarks(one, time, watermark, stage.tasks, strategy.idle_ms) for one in each)
             return " UNION ALL ".join(f"SELECT * FROM {one}" for one in marked)
         place.marker.node.markers_in_use.add(place.marker.tag)
         rows += f" IN ({tag}, {self.tag(place.marker, Output(PICKLED))})"
