@@ -202,7 +202,14 @@ impl Run<'_> {
             assert!(last.elapsed() < PATIENCE, "it stands still at {read:?} of {ends:?}: {}", self.story());
             std::thread::sleep(LOOK);
         }
-        run(&mut self.cluster.flott(&["stop", &self.job])).succeeded();
+        // The injected write errors can hit the savepoint too. The job then goes on.
+        self.wait_until("the job stops", || {
+            self.wait_until_running();
+            let ended = run(&mut self.cluster.flott(&["stop", &self.job]));
+            let is_stopped = ended.code == Some(0);
+            assert!(is_stopped || ended.stderr.contains("Input/output error"), "{ended:?}");
+            is_stopped
+        });
         ends
     }
 }
