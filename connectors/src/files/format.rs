@@ -78,6 +78,10 @@ pub trait LineDecoder: 'static {
     /// The record type.
     type Record;
 
+    /// A read ends early after about so many bytes of a file.
+    #[doc(hidden)]
+    const READ_BYTES_MAX: u64 = u64::MAX;
+
     /// Resets the decoder for a new file. Returns whether it needs the file's first lines, wherever reading
     /// begins.
     fn begin_file(&mut self) -> bool {
@@ -102,6 +106,13 @@ pub trait LineDecoder: 'static {
 
     /// Decodes a line. After an error the next line begins a new record.
     fn decode(&mut self, line: Line<'_>) -> Result<Decoded<Self::Record>, Undecodable>;
+
+    /// Decodes up to `max` of the first lines of `block` together, as [`LineDecoder::decode`] would one by one. Each must end
+    /// in a line feed and be one record. The block may end within a line. Returns the position after each decoded line.
+    #[doc(hidden)]
+    fn decode_block(&mut self, _block: &[u8], _max: usize, _records: &mut Vec<Self::Record>) -> &[u32] {
+        &[]
+    }
 
     /// Returns the error for a file that ends inside a record.
     fn unfinished(&mut self) -> Undecodable {

@@ -176,6 +176,20 @@ impl LineReader {
         }
     }
 
+    /// Up to `max_bytes` of buffered input, if its lines need no other care than to be split at line feeds.
+    #[inline]
+    pub fn block(&self, max_bytes: usize) -> &[u8] {
+        let is_plain = self.encoding == UTF_8 && !self.has_old_ends && self.offset() > 0;
+        let held = if is_plain { self.buffer.held() } else { &[] };
+        &held[..held.len().min(max_bytes)]
+    }
+
+    /// Passes over whole lines of [`Self::block`].
+    #[inline]
+    pub fn consume(&mut self, bytes: u64) {
+        self.buffer.go_to(self.offset() + bytes);
+    }
+
     /// Whether nothing is left but a line feed.
     fn is_line_feed(&self) -> bool {
         matches!(self.buffer.held(), [b'\n'] | [b'\n', 0] | [0, b'\n'])

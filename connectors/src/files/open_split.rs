@@ -212,8 +212,13 @@ impl OpenSplit {
         // Lines are counted from the beginning of the split.
         let has_lines = self.split.start == 0;
         origins.begin(format!("{}: {}", self.lines.name(), if has_lines { "line" } else { "byte" }));
-        while records.len() < max && *line_budget > 0 {
-            *line_budget -= 1;
+        let last_offset = self.record.offset.saturating_add(D::READ_BYTES_MAX);
+        while records.len() < max && *line_budget > 0 && self.record.offset < last_offset {
+            let lines = self.decode_block(decoder, records, origins, (max - records.len()).min(*line_budget));
+            *line_budget -= lines.max(1);
+            if lines > 0 {
+                continue;
+            }
             if self.record.offset >= self.end {
                 if self.end >= self.split.length {
                     self.end_file(decoder, bad)?;
@@ -264,6 +269,33 @@ impl OpenSplit {
             self.record = Position { offset: self.lines.offset(), lines: self.line_count };
         }
         Ok(Progress::More)
+    }
+
+    /// Offers the decoder the buffered lines that end within the split. Returns how many it took.
+    #[inline]
+    fn decode_block<D: LineDecoder>(
+        &mut self,
+        decoder: &mut D,
+        records: &mut Vec<D::Record>,
+        origins: &mut Origins,
+        max: usize,
+    ) -> usize {
+        if !self.unfinished.is_empty() {
+            return 0;
+        }
+        let start = self.record.offset;
+        let max_bytes = self.end.saturating_sub(start).min(self.max_record_bytes as u64) as usize;
+        let ends = decoder.decode_block(self.lines.block(max_bytes), max, records);
+        let Some((last, others)) = ends.split_last() else { return 0 };
+        if self.split.start == 0 {
+            origins.push_run(self.record.lines + 1, ends.len());
+        } else {
+            [0].iter().chain(others).for_each(|at| origins.push(start + u64::from(*at)));
+        }
+        self.lines.consume((*last).into());
+        self.line_count += ends.len() as u64;
+        self.record = Position { offset: self.lines.offset(), lines: self.line_count };
+        ends.len()
     }
 
     /// Skips input that was already read; returns `Ended` when done.

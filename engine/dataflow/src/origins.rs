@@ -28,10 +28,16 @@ impl Origins {
     /// Adds a row.
     #[inline]
     pub fn push(&mut self, number: u64) {
+        self.push_run(number, 1);
+    }
+
+    /// Adds rows with consecutive numbers.
+    #[inline]
+    pub fn push_run(&mut self, number: u64, rows: usize) {
         if number != self.next || self.rows == 0 {
             self.runs.push((self.rows, number));
         }
-        (self.rows, self.next) = (self.rows + 1, number.wrapping_add(1));
+        (self.rows, self.next) = (self.rows + rows, number.wrapping_add(rows as u64));
     }
 
     /// Adds the rows that were published last, for a reader that makes one batch of several reads.

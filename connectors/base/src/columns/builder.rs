@@ -1,6 +1,7 @@
 //! A column under construction. Unlike Arrow's builders it can be truncated, so a bad record leaves nothing.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::builder::make_view;
@@ -18,6 +19,15 @@ use flott_schema::{Error, Result};
 use flott_types::{Type, ZoneId, text};
 
 const INLINE_BYTES: usize = 12;
+/// The bits of an inlined value of each length.
+const INLINE_MASKS: [u128; INLINE_BYTES + 1] = {
+    let (mut masks, mut len) = ([0; INLINE_BYTES + 1], 0);
+    while len <= INLINE_BYTES {
+        masks[len] = (1 << (8 * len)) - 1;
+        len += 1;
+    }
+    masks
+};
 /// The keys of a longer map are hashed.
 const SEARCHED_KEYS_MAX: usize = 12;
 
@@ -179,6 +189,78 @@ impl Builder {
         };
         self.wide.push(content << 32 | u128::from(len as u32));
         self.valid.push(true);
+    }
+
+    /// Like [`Self::word`] for the value of each item, up to the first that has none. Returns how many it appended.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn words_while<T>(
+        &mut self,
+        items: impl ExactSizeIterator<Item = T>,
+        value: impl FnMut(T) -> Option<i64>,
+    ) -> usize {
+        let count = extend_while(&mut self.words, items, value);
+        self.close_many(count)
+    }
+
+    /// Like [`Self::words_while`], for [`Self::decimal`].
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn decimals_while<T>(
+        &mut self,
+        items: impl ExactSizeIterator<Item = T>,
+        mut value: impl FnMut(T) -> Option<i128>,
+    ) -> usize {
+        let count = extend_while(
+            &mut self.wide,
+            items,
+            #[inline(always)]
+            |item| Some(value(item)? as u128),
+        );
+        self.close_many(count)
+    }
+
+    /// Like [`Self::words_while`], for parts of one text. It may stop early near the text's end.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn texts_while<T>(
+        &mut self,
+        text: &str,
+        items: impl ExactSizeIterator<Item = T>,
+        mut range: impl FnMut(T) -> Option<Range<usize>>,
+    ) -> usize {
+        let data = &mut self.data;
+        let count = extend_while(
+            &mut self.wide,
+            items,
+            #[inline(always)]
+            |item| {
+                let range = range(item)?;
+                // A copy of a fixed size needs no call, and no branch on the length.
+                let ahead: &[u8; 32] = text.as_bytes().get(range.start..)?.first_chunk()?;
+                let (value, head) = (text.get(range)?.as_bytes(), u128::from_le_bytes(*ahead.first_chunk()?));
+                let content = INLINE_MASKS.get(value.len()).map(|mask| head & mask).unwrap_or_else(|| {
+                    let start = data.len();
+                    if value.len() <= ahead.len() {
+                        data.extend_from_slice(ahead);
+                        data.truncate(start + value.len());
+                    } else {
+                        data.extend_from_slice(value);
+                    }
+                    u128::from(head as u32) | u128::from(start as u32) << 64
+                });
+                Some(content << 32 | u128::from(value.len() as u32))
+            },
+        );
+        self.close_many(count)
+    }
+
+    /// Like [`Self::close_sparse`] for `count` rows, which it returns.
+    #[doc(hidden)]
+    #[inline]
+    pub fn close_many(&mut self, count: usize) -> usize {
+        self.valid.resize(self.len() + count, true);
+        count
     }
 
     /// Appends milliseconds of the day.
@@ -405,6 +487,25 @@ impl Builder {
         self.truncate(0);
         Ok(column)
     }
+}
+
+/// Keeps the length in a register, which `extend` does only for an iterator that cannot stop early.
+#[inline(always)]
+fn extend_while<T, V>(
+    values: &mut Vec<V>,
+    items: impl ExactSizeIterator<Item = T>,
+    mut value: impl FnMut(T) -> Option<V>,
+) -> usize {
+    values.reserve(items.len());
+    let mut count = 0;
+    for (place, item) in values.spare_capacity_mut().iter_mut().zip(items) {
+        let Some(value) = value(item) else { break };
+        place.write(value);
+        count += 1;
+    }
+    // SAFETY: the loop wrote the first `count` spare places.
+    unsafe { values.set_len(values.len() + count) };
+    count
 }
 
 fn packed(flags: &[bool]) -> BooleanBuffer {
