@@ -28,7 +28,7 @@ use crate::warehouse::TextFormat;
 
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Records between two looks at the size of a batch.
-const STEP: usize = 64;
+const STEP: usize = 512;
 const LOAD_ROWS: usize = 4096;
 
 /// The advice of the file sources, and the same for SQL.
@@ -232,11 +232,16 @@ fn lines<D: LineDecoder<Record = ()>>(
     max_rows: usize,
     cx: &mut Context<'_>,
 ) -> Result<Vec<Finished>> {
-    let (mut left, mut origins) = (max_rows, Origins::default());
-    while left > 0 && !records(files.read(left.min(STEP), cx)?, is_open).is_empty() {
+    let (mut left, mut count, mut origins) = (max_rows, 0, Origins::default());
+    while left > 0
+        && let read @ 1.. = records(files.read(left.min(STEP), cx)?, is_open).len()
+    {
         origins.append_published();
+        count += read;
         let rows = rows_of(files.decoder_mut());
-        left = if rows.row.size_bytes() < BATCH_BYTES { max_rows.saturating_sub(rows.len()) } else { 0 };
+        let room = if rows.row.size_bytes() < BATCH_BYTES { max_rows.saturating_sub(rows.len()) } else { 0 };
+        // An update is two rows, and any beyond `max_rows` would be a tiny batch of their own.
+        left = room / rows.len().div_ceil(count).max(1);
     }
     origins.publish();
     Ok(vec![rows_of(files.decoder_mut()).finish()?])

@@ -9,9 +9,12 @@ use flott_connectors::files::{
 use flott_types::Column;
 
 use flott_formats::columns::Rows;
-use flott_formats::{Decoder, Format, JsonRecords, utf8};
+use flott_formats::{Blocks, Decoder, Format, JsonRecords, utf8};
 
 use crate::warehouse::{TextDecoder, TextFormat};
+
+/// Input between two looks at the size of a batch.
+const STEP_BYTES: u64 = 1 << 20;
 
 #[derive(Clone)]
 pub struct Lines {
@@ -35,7 +38,13 @@ impl LineFormat for Lines {
         let decoder = self.format.decoder(self.columns.len()).map_err(|error| error.to_string());
         let records =
             matches!(&self.format, Format::Json(json) if json.is_multiline).then(JsonRecords::default);
-        LineRows { format: self.format.clone(), decoder, rows: Rows::new(&self.columns), records }
+        LineRows {
+            format: self.format.clone(),
+            decoder,
+            rows: Rows::new(&self.columns),
+            records,
+            blocks: Blocks::default(),
+        }
     }
 }
 
@@ -45,10 +54,12 @@ pub struct LineRows {
     decoder: Result<Decoder, String>,
     /// For JSON that spans lines.
     records: Option<JsonRecords>,
+    blocks: Blocks,
 }
 
 impl LineDecoder for LineRows {
     type Record = ();
+    const READ_BYTES_MAX: u64 = STEP_BYTES;
 
     fn head_lines(&self) -> usize {
         if let Ok(Decoder::Csv(csv)) = &self.decoder { csv.head_lines() } else { 3 }
@@ -102,6 +113,14 @@ impl LineDecoder for LineRows {
         }
     }
 
+    #[inline]
+    fn decode_block(&mut self, block: &[u8], max: usize, records: &mut Vec<()>) -> &[u32] {
+        let (Ok(decoder), None) = (&mut self.decoder, &self.records) else { return &[] };
+        let ends = self.blocks.decode(decoder, block, max, &mut self.rows);
+        records.resize(records.len() + ends.len(), ());
+        ends
+    }
+
     fn unfinished(&mut self) -> Undecodable {
         Undecodable(if let Ok(Decoder::Csv(csv)) = &mut self.decoder {
             csv.unfinished()
@@ -147,6 +166,7 @@ pub struct TextRows {
 
 impl LineDecoder for TextRows {
     type Record = ();
+    const READ_BYTES_MAX: u64 = STEP_BYTES;
 
     fn head_lines(&self) -> usize {
         self.header_lines.max(3)

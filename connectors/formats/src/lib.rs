@@ -1,6 +1,7 @@
 //! The formats of messages and lines, and the choice between them. Enums keep virtual calls off the rows.
 
 pub mod avro;
+mod blocks;
 mod changes;
 pub mod columnar;
 pub mod columns;
@@ -26,6 +27,8 @@ use flott_schema::{Error, Result};
 use flott_types::connector::{Changelog, TableInfo};
 use flott_types::{Column, Type, ZoneId};
 
+#[doc(hidden)]
+pub use self::blocks::Blocks;
 use self::changes::{Changes, Tool};
 pub use self::csv::is_formula;
 pub use self::json_records::JsonRecords;

@@ -99,12 +99,14 @@ impl Changes {
 
     #[inline]
     pub fn decode(&mut self, message: &str, rows: &mut Rows) -> Result<(), String> {
-        if let Some(envelope) = self.envelope.as_mut().filter(|_| self.wanted.is_empty())
-            && envelope.read(&mut self.json, message, rows)
-        {
-            return Ok(());
-        }
-        self.decode_any(message, rows)
+        if self.decode_usual(message, rows) { Ok(()) } else { self.decode_any(message, rows) }
+    }
+
+    /// Appends the rows of a message and returns true, or leaves it to [`Self::decode_any`].
+    #[inline]
+    pub(crate) fn decode_usual(&mut self, message: &str, rows: &mut Rows) -> bool {
+        let envelope = self.envelope.as_mut().filter(|_| self.wanted.is_empty());
+        envelope.is_some_and(|envelope| envelope.read(&mut self.json, message, rows))
     }
 
     pub(crate) fn decode_any(&mut self, message: &str, rows: &mut Rows) -> Result<(), String> {

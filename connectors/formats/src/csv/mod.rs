@@ -1,8 +1,10 @@
 //! `csv`: fields by position, or by name in a file whose header names all columns.
 
+mod block;
 mod cut;
 mod head;
 mod read;
+mod separators;
 mod write;
 
 use flott_connectors::OnBadRecord;

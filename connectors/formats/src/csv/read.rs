@@ -6,6 +6,7 @@ use flott_connectors::dates::{NO_CENTURY, doubt, iso_date, lacks_century};
 use flott_dataflow::columnar::RowKind;
 use flott_types::Type;
 
+use super::separators::Separators;
 use super::{Csv, is_total};
 use crate::columns::{Builder, Rows};
 use crate::quick::{Scalars, find};
@@ -21,7 +22,8 @@ pub struct CsvDecoder {
     fields: Fields,
     /// The column of each field, once a line has been read.
     columns: Vec<Option<usize>>,
-    scalars: Scalars,
+    pub(super) scalars: Scalars,
+    pub(super) separators: Box<Separators>,
 }
 
 impl CsvDecoder {
@@ -34,6 +36,7 @@ impl CsvDecoder {
             fields: Fields::default(),
             columns: Vec::new(),
             scalars: Scalars::default(),
+            separators: Box::default(),
         }
     }
 
@@ -66,20 +69,20 @@ impl CsvDecoder {
         self.any_line(text, terminator, rows)
     }
 
+    /// The delimiter and the quote, if the next line's fields can stand in it as they are.
+    #[inline]
+    pub(super) fn usual_marks(&self) -> Option<(u8, Option<u8>)> {
+        let (dialect, ascii) = (&self.csv.dialect, |mark: char| mark.is_ascii().then_some(mark as u8));
+        let quote = dialect.quote.map_or(Some(None), |quote| ascii(quote).map(Some))?;
+        (!self.fields.is_open() && dialect.escape.is_none() && !self.csv.trims)
+            .then_some((ascii(dialect.delimiter)?, quote))
+    }
+
     /// Reads a whole record whose fields stand in the line as they are.
     fn usual_line(&mut self, text: &str, rows: &mut Rows) -> Option<()> {
         let (csv, bytes, row) = (&self.csv, text.as_bytes(), rows.len());
-        let ascii = |mark: char| mark.is_ascii().then_some(mark as u8);
-        let delimiter = ascii(csv.dialect.delimiter)?;
-        let quote = csv.dialect.quote.map_or(Some(None), |quote| ascii(quote).map(Some))?;
-        let is_blank = || bytes.iter().all(|byte| *byte == delimiter || *byte == b' ');
-        if self.fields.is_open()
-            || csv.dialect.escape.is_some()
-            || csv.trims
-            || csv.skips_totals != Some(false) && is_total(&text[..find(bytes, 0, delimiter, delimiter)])
-            || is_blank()
-            || csv.has_comments && bytes[0] == b'#'
-        {
+        let (delimiter, quote) = self.usual_marks()?;
+        if csv.may_be_no_record(text, delimiter) {
             return None;
         }
         if self.columns.is_empty() {
@@ -88,7 +91,7 @@ impl CsvDecoder {
                 self.columns.get_mut(*field).into_iter().for_each(|place| *place = Some(column));
             }
         }
-        let (mut next, null, has_points) = (0, csv.null.as_deref(), csv.marks != Marks::Comma);
+        let mut next = 0;
         for column in &self.columns {
             (next <= bytes.len()).then_some(())?;
             let is_quoted = quote.is_some() && bytes.get(next) == quote.as_ref();
@@ -102,11 +105,9 @@ impl CsvDecoder {
             let column = column.and_then(|at| rows.row.children.get_mut(at));
             let Some(column) = column.filter(|column| !matches!(column.ty, Type::Null)) else { continue };
             column.pad(row);
-            let is_plain = end > start
-                && null.is_none_or(|null| null.as_bytes() != &bytes[start..end])
-                && (has_points || !column.ty.is_numeric())
-                && !(csv.is_strict && loses_digits(&text[start..end], &column.ty));
-            if !is_plain || self.scalars.push(text, start, end, column).is_none() {
+            if !csv.is_plain(&text[start..end], &column.ty)
+                || self.scalars.push(text, start, end, column).is_none()
+            {
                 column.align();
                 csv.value(&text[start..end], is_quoted, column).ok()?;
             }
@@ -194,8 +195,31 @@ impl CsvDecoder {
 }
 
 impl Csv {
+    /// Whether a line may be blank, a comment or a row of totals.
+    #[inline(always)]
+    pub(super) fn may_be_no_record(&self, line: &str, delimiter: u8) -> bool {
+        let bytes = line.as_bytes();
+        self.skips_totals != Some(false) && is_total(&line[..find(bytes, 0, delimiter, delimiter)])
+            || bytes.iter().all(|byte| *byte == delimiter || *byte == b' ')
+            || self.has_comments && bytes[0] == b'#'
+    }
+
+    /// Whether [`Self::is_plain`] can be false for a field that is not empty.
+    pub(super) fn may_change_values(&self, ty: &Type) -> bool {
+        self.null.is_some() || self.marks == Marks::Comma && ty.is_numeric() || self.is_strict
+    }
+
+    /// Whether no option changes the meaning of a field.
+    #[inline(always)]
+    pub(super) fn is_plain(&self, field: &str, ty: &Type) -> bool {
+        !(field.is_empty()
+            || self.null.as_deref() == Some(field)
+            || self.marks == Marks::Comma && ty.is_numeric()
+            || self.is_strict && loses_digits(field, ty))
+    }
+
     #[inline]
-    fn value(&self, text: &str, is_quoted: bool, column: &mut Builder) -> Result<(), String> {
+    pub(super) fn value(&self, text: &str, is_quoted: bool, column: &mut Builder) -> Result<(), String> {
         let text = if self.trims && !is_quoted { text.trim() } else { text };
         let is_literal =
             self.null.as_deref() == Some(text) && !(is_quoted && matches!(column.ty, Type::String));

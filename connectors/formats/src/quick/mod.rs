@@ -10,5 +10,5 @@ mod tests;
 mod values;
 
 pub use json::{General, Quick};
-pub use search::find;
+pub use search::{CHUNK, bits_of, find};
 pub use values::Scalars;

@@ -1,6 +1,7 @@
 //! Looks at sixteen bytes at once.
 
 const WIDTH: usize = 16;
+pub const CHUNK: usize = 64;
 
 /// The bytes from `at`, with zeros beyond the end.
 #[inline(always)]
@@ -52,6 +53,12 @@ fn portable_matches(chunk: &[u8; WIDTH], one: u8, other: u8) -> u32 {
     };
     let chunk = u128::from_le_bytes(*chunk);
     half(chunk as u64) | half((chunk >> 64) as u64) << 8
+}
+
+/// A bit for each place of a byte.
+#[inline(always)]
+pub fn bits_of(chunk: &[u8; CHUNK], byte: u8) -> u64 {
+    chunk.as_chunks().0.iter().rfold(0, |bits, part| bits << WIDTH | u64::from(matches(part, byte, byte)))
 }
 
 /// The first position from `at` with one of two bytes, or else the length.

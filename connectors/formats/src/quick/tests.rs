@@ -9,7 +9,7 @@ use proptest::test_runner::RngSeed;
 
 use crate::columns::Rows;
 use crate::kit::{Table, row};
-use crate::{Decoder, Format};
+use crate::{Blocks, Decoder, Format};
 
 fn columns() -> Vec<(&'static str, Type)> {
     vec![
@@ -133,6 +133,14 @@ fn line() -> impl Strategy<Value = String> {
     (0..12).map(field).collect::<Vec<_>>().prop_map(|fields| fields.join(","))
 }
 
+fn quoted_line() -> impl Strategy<Value = String> {
+    let field = prop_oneof![
+        20 => r#"[a;ä ]{0,40}|"[a,ä ]{0,70}"|"""#,
+        1 => r#"["a, #]{0,4}|Total|"a""b"|"a"\ra|a\ra"#,
+    ];
+    vec(field, 3).prop_map(|fields| fields.join(","))
+}
+
 /// Some of the records lose a character.
 fn damaged(record: impl Strategy<Value = String>) -> impl Strategy<Value = Vec<String>> {
     let record = (record, 0..900usize).prop_map(|(record, lost)| {
@@ -141,8 +149,17 @@ fn damaged(record: impl Strategy<Value = String>) -> impl Strategy<Value = Vec<S
     vec(record, 24)
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Way {
+    General,
+    Quick,
+    /// In blocks of lines with this end.
+    Blocks(&'static str),
+}
+
 /// The errors and rows. Columns with a bit in `unread` are not read.
-fn decoded(table: &Table, unread: u16, records: &[String], is_quick: bool) -> Vec<String> {
+fn decoded(table: &Table, unread: u16, records: &[String], way: Way) -> Vec<String> {
+    let (is_quick, mut blocks) = (way != Way::General, Blocks::default());
     let mut columns = table.0.columns.clone();
     columns
         .iter_mut()
@@ -152,7 +169,17 @@ fn decoded(table: &Table, unread: u16, records: &[String], is_quick: bool) -> Ve
     let mut decoder = table.format().unwrap().decoder(columns.len()).unwrap();
     let (mut rows, mut told) = (Rows::new(&columns), Vec::new());
     for records in records.chunks(16) {
-        for record in records {
+        let mut records = records.iter();
+        loop {
+            if let Way::Blocks(end) = way {
+                let block = records.as_slice().join(end) + end + &"x".repeat(64);
+                let mut start = 0;
+                for next in blocks.decode(&mut decoder, block.as_bytes(), records.len(), &mut rows) {
+                    start += records.next().unwrap().len() + end.len();
+                    assert_eq!(*next as usize, start);
+                }
+            }
+            let Some(record) = records.next() else { break };
             let len = rows.len();
             let result = match &mut decoder {
                 Decoder::Json(json, _) if !is_quick => json.decode(record, &mut rows),
@@ -181,7 +208,11 @@ fn decoded(table: &Table, unread: u16, records: &[String], is_quick: bool) -> Ve
 fn compare(table: Table, unread: [u16; 2], is_lenient: bool, records: &[String]) {
     let option = format!("{}.ignore-parse-errors", table.0.options["format"]);
     let (table, unread) = (table.set(&option, &is_lenient.to_string()), unread[0] & unread[1]);
-    assert_eq!(decoded(&table, unread, records, true), decoded(&table, unread, records, false));
+    let records = Vec::from_iter(records.iter().map(|record| record.replace('\n', " ")));
+    let expected = decoded(&table, unread, &records, Way::General);
+    for way in [Way::Quick, Way::Blocks("\n"), Way::Blocks("\r\n")] {
+        assert_eq!(decoded(&table, unread, &records, way), expected);
+    }
 }
 
 proptest! {
@@ -204,10 +235,19 @@ proptest! {
     }
 
     #[test]
-    fn csv_is_read_alike(records in damaged(line()), unread: [u16; 2], is_lenient: bool, option in 0..4usize) {
-        let options = [("null-literal", "1"), ("empty-string-as-null", "true"), ("allow-comments", "true"), ("decimal-comma", "false")];
+    fn csv_is_read_alike(records in damaged(line()), unread: [u16; 2], is_lenient: bool, option in 0..6usize) {
+        let options = [("null-literal", "1"), ("empty-string-as-null", "true"), ("allow-comments", "true"), ("decimal-comma", "false"),
+            ("decimal-comma", "true"), ("strict", "true")];
         let table = Table::new("csv", &columns()[..12]).set(&format!("csv.{}", options[option].0), options[option].1);
         compare(table, unread, is_lenient, &records);
+    }
+
+    #[test]
+    fn quotes_are_read_alike_at_any_offset(records in vec(quoted_line(), 200), unread: [u16; 2], end in ",?", option in 0..4usize) {
+        let option = ["allow-comments", "skip-totals", "disable-quote-character", "empty-string-as-null"][option];
+        let table = Table::new("csv", &[("s", Type::String), ("a", Type::Array(Type::String.into())), ("t", Type::String)]);
+        let records = Vec::from_iter(records.into_iter().map(|record| record + &end));
+        compare(table.set(&format!("csv.{option}"), "true"), unread, false, &records);
     }
 
     #[test]
@@ -239,4 +279,26 @@ fn usual_records_take_the_quick_way_in_any_order() {
         assert!(quick.row(&mut json, &record, &mut rows), "{record}");
     }
     assert_eq!(rows.finish().unwrap().columns[1].null_count(), 1334);
+}
+
+#[test]
+fn a_block_takes_usual_lines_and_ends_before_another() {
+    let cases: [(&str, &str, &[u8]); 7] = [
+        ("csv", "a,1,2\n", b"a,1,x\n"),
+        ("csv", "\"a,\",,\"2\"\r\n", b"\"a\n\",1,2\n"),
+        ("csv", "ä,-1,2,\n", b"\xe4,1,2,\n"),
+        ("csv", "a,1,2\n", b"a,1\n2\n"),
+        ("json", "{\"i\":1}\r\n", b"{\"s\":\"\xe4\"}\n"),
+        ("json", "{\"i\":1}\n", b"{\"i\":\n1}\n"),
+        ("raw", "\n", b"\xe4\n"),
+    ];
+    for (format, usual, other) in cases {
+        let columns = [("s", Type::String), ("i", Type::Int), ("l", Type::BigInt)];
+        let table = Table::new(format, &columns[..if format == "raw" { 1 } else { 3 }]);
+        let (mut decoder, mut rows) =
+            (table.format().unwrap().decoder(3).unwrap(), Rows::new(&table.0.columns));
+        let block = [usual.repeat(5).as_bytes(), other, usual.repeat(20).as_bytes()].concat();
+        assert_eq!(Blocks::default().decode(&mut decoder, &block, 100, &mut rows).len(), 5, "{usual}");
+        assert!(rows.finish().unwrap().columns.iter().all(|column| column.len() == 5));
+    }
 }

@@ -1,5 +1,8 @@
 //! Numbers and times as most programs write them, eight digits at a time.
 
+use std::ops::Range;
+
+use flott_connector_base::columns::integer_range;
 use flott_schema::calendar::days_of;
 use flott_types::Type;
 use flott_types::text::{POWERS_OF_TEN, join_timestamp};
@@ -29,6 +32,21 @@ fn not_digits(values: u64) -> u64 {
     (values.wrapping_add(0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
 }
 
+#[inline(always)]
+fn eight_digits(values: u64) -> u64 {
+    let pairs = (values.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
+    let quads = (pairs.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
+    quads.wrapping_mul(10_000 << 32 | 1) >> 32
+}
+
+/// The value of a range that is one to eight digits.
+#[inline(always)]
+fn short_digits(bytes: &[u8], range: Range<usize>) -> Option<u64> {
+    let spare = 8usize.checked_sub(range.end - range.start).filter(|spare| *spare < 8)?;
+    let values = (window(bytes, range.start) as u64 ^ ZEROS) << (8 * spare);
+    (not_digits(values) == 0).then_some(eight_digits(values))
+}
+
 /// Goes on with the number `value` over the digits from `at`, and returns where they end. It wraps beyond 19 digits.
 #[inline(always)]
 fn digits(bytes: &[u8], mut at: usize, mut value: u64) -> (u64, usize) {
@@ -36,9 +54,7 @@ fn digits(bytes: &[u8], mut at: usize, mut value: u64) -> (u64, usize) {
         let values = window(bytes, at) as u64 ^ ZEROS;
         let count = not_digits(values).trailing_zeros() as usize / 8;
         let values = values.unbounded_shl(64 - 8 * count as u32);
-        let pairs = (values.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
-        let quads = (pairs.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
-        value = value.wrapping_mul(POWERS[count]).wrapping_add(quads.wrapping_mul(10_000 << 32 | 1) >> 32);
+        value = value.wrapping_mul(POWERS[count]).wrapping_add(eight_digits(values));
         at += count;
         if count < 8 {
             return (value, at);
@@ -71,27 +87,50 @@ impl Number {
         (point > start && digits <= DIGITS_MAX).then_some(Number { is_negative, value, digits, scale, end })
     }
 
+    /// The number that fills a range.
+    #[inline(always)]
+    fn of(bytes: &[u8], range: Range<usize>) -> Option<Number> {
+        Number::at(bytes, range.start).filter(|number| number.end == range.end)
+    }
+
+    #[inline(always)]
+    fn unscaled(&self) -> i64 {
+        if self.is_negative { -(self.value as i64) } else { self.value as i64 }
+    }
+
+    #[inline(always)]
+    fn integer(&self) -> Option<i64> {
+        (self.scale == 0).then_some(self.unscaled())
+    }
+
+    #[inline(always)]
+    fn decimal(&self, precision: u8, scale: u8) -> Option<i128> {
+        let power = *POWERS.get(usize::from(scale).checked_sub(self.scale)?)?;
+        let size = (u128::from(self.value) * u128::from(power)) as i128;
+        (size < *POWERS_OF_TEN.get(usize::from(precision))?).then_some(if self.is_negative {
+            -size
+        } else {
+            size
+        })
+    }
+
+    /// Both operands are exact, so the quotient is rounded once.
+    #[inline(always)]
+    fn double(&self) -> Option<f64> {
+        let size = self.value as i64 as f64 / POWERS[self.scale] as i64 as f64;
+        (self.digits <= EXACT_DIGITS_MAX).then_some(if self.is_negative { -size } else { size })
+    }
+
     /// Appends it if that needs no rounding.
     #[inline(always)]
     pub fn push(&self, column: &mut Builder) -> Option<()> {
-        let value = if self.is_negative { -(self.value as i64) } else { self.value as i64 };
         match column.ty {
-            Type::BigInt if self.scale == 0 => column.word(value),
-            Type::Int if self.scale == 0 => column.word(i32::try_from(value).ok()?.into()),
-            Type::SmallInt if self.scale == 0 => column.word(i16::try_from(value).ok()?.into()),
-            Type::TinyInt if self.scale == 0 => column.word(i8::try_from(value).ok()?.into()),
-            Type::Decimal(precision, scale) => {
-                let power = *POWERS.get(usize::from(scale).checked_sub(self.scale)?)?;
-                let unscaled = i128::from(value) * i128::from(power as i64);
-                column.decimal(
-                    (unscaled.abs() < *POWERS_OF_TEN.get(usize::from(precision))?).then_some(unscaled)?,
-                )
-            }
-            // Both operands are exact, so the quotient is rounded once.
-            Type::Double if self.digits <= EXACT_DIGITS_MAX => {
-                let size = self.value as i64 as f64 / POWERS[self.scale] as i64 as f64;
-                column.float(if self.is_negative { -size } else { size })
-            }
+            Type::BigInt => column.word(self.integer()?),
+            Type::Int => column.word(i32::try_from(self.integer()?).ok()?.into()),
+            Type::SmallInt => column.word(i16::try_from(self.integer()?).ok()?.into()),
+            Type::TinyInt => column.word(i8::try_from(self.integer()?).ok()?.into()),
+            Type::Decimal(precision, scale) => column.decimal(self.decimal(precision, scale)?),
+            Type::Double => column.float(self.double()?),
             _ => return None,
         }
         Some(())
@@ -163,8 +202,45 @@ impl Scalars {
                 column.word(self.timestamp(bytes, at, end - 1, precision)?)
             }
             Type::Date if end == at + DATE_BYTES => column.word(self.date(bytes, at)?),
-            _ => Number::at(bytes, at).filter(|number| number.end == end)?.push(column)?,
+            _ => Number::of(bytes, at..end)?.push(column)?,
         }
         Some(())
+    }
+
+    /// Like [`Self::push`] for the range of each row, up to the first that has none or is unusual. Returns how many it appended.
+    #[inline(always)]
+    pub fn push_all(
+        &mut self,
+        text: &str,
+        rows: Range<usize>,
+        column: &mut Builder,
+        range: impl Fn(usize) -> Option<Range<usize>>,
+    ) -> usize {
+        let bytes = text.as_bytes();
+        match column.ty {
+            Type::String => column.texts_while(text, rows, range),
+            Type::TinyInt | Type::SmallInt | Type::Int | Type::BigInt => {
+                let (low, high) = integer_range(&column.ty);
+                column.words_while(rows, |row| {
+                    let range = range(row)?;
+                    let value = short_digits(bytes, range.clone()).map(|value| value as i64);
+                    value
+                        .or_else(|| Number::of(bytes, range)?.integer())
+                        .filter(|value| (low..=high).contains(value))
+                })
+            }
+            Type::Decimal(precision, scale) => {
+                column.decimals_while(rows, |row| Number::of(bytes, range(row)?)?.decimal(precision, scale))
+            }
+            Type::Double => column
+                .words_while(rows, |row| Some(Number::of(bytes, range(row)?)?.double()?.to_bits() as i64)),
+            Type::Timestamp(precision) => column.words_while(rows, |row| {
+                let Range { start, end } = range(row)?;
+                self.timestamp(bytes, start, end, precision)
+            }),
+            _ => rows
+                .map_while(|row| range(row).and_then(|range| self.push(text, range.start, range.end, column)))
+                .count(),
+        }
     }
 }

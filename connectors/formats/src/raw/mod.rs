@@ -40,6 +40,19 @@ impl Raw {
         Ok(Raw { is_big_endian: order.unwrap_or(true), charset, is_strict, width })
     }
 
+    /// Appends a message and returns true, if it is the value as it is.
+    #[inline]
+    pub(crate) fn decode_text(&self, message: &str, rows: &mut Rows) -> bool {
+        let column = &mut rows.row.children[0];
+        let is_same = matches!(column.ty, Type::String) && self.charset == Charset::UTF_8;
+        if is_same {
+            column.text(message);
+            rows.row.close_sparse();
+            rows.kinds.push(RowKind::Insert);
+        }
+        is_same
+    }
+
     pub fn decode(&self, message: &[u8], rows: &mut Rows) -> Result<(), String> {
         let column = &mut rows.row.children[0];
         match (&column.ty, self.width) {
