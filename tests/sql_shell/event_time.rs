@@ -40,8 +40,12 @@ fn chaining(is_on: bool) -> String {
 fn files_that_overlap_in_time_lose_no_row() {
     let root = tempfile::tempdir().unwrap();
     add(root.path(), "shops", 20, 0..180);
-    for (tasks, chains) in [("1", true), ("3", true), ("2", false)] {
-        let rows = run(&mut sql(&["-p", tasks, &chaining(chains), "-e", &over(root.path(), "", MINUTES)]));
+    let on_event = ", 'scan.watermark.emit.strategy' = 'on-event'";
+    for (tasks, chains, options) in
+        [("1", true, ""), ("3", true, ""), ("2", false, ""), ("1", true, on_event)]
+    {
+        let rows =
+            run(&mut sql(&["-p", tasks, &chaining(chains), "-e", &over(root.path(), options, MINUTES)]));
         assert_eq!(rows.succeeded().matches("\t1200\n").count(), 3, "{tasks} tasks");
     }
 }

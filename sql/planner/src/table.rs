@@ -195,7 +195,7 @@ fn strategy(
 ) -> Result<WatermarkStrategy<ChangeBatch>> {
     let (mut idle, mut group, mut drift, mut interval) =
         (settings.idle_timeout, None, None, Duration::from_secs(1));
-    let (mut is_on_event, mut is_ordered) = (false, None);
+    let (mut is_on_event, mut is_ordered) = (false, false);
     for (key, value) in options {
         let duration = || {
             parse_duration(value)
@@ -214,11 +214,11 @@ fn strategy(
                     .about(key));
             }
             "ordered-splits" => {
-                is_ordered = Some(value.to_lowercase().parse().map_err(|_| {
+                is_ordered = value.to_lowercase().parse().map_err(|_| {
                     ErrorCode::InvalidOption
                         .error(format!("option '{key}' is '{value}', but must be true or false"))
                         .about(key)
-                })?)
+                })?
             }
             "alignment.group" => group = Some(value),
             "alignment.max-drift" => drift = Some(duration()?),
@@ -234,8 +234,7 @@ fn strategy(
             }
         }
     }
-    // A watermark after each row cannot wait for other files.
-    let declared = |strategy: WatermarkStrategy<ChangeBatch>| match is_ordered.unwrap_or(is_on_event) {
+    let declared = |strategy: WatermarkStrategy<ChangeBatch>| match is_ordered {
         true => strategy.with_ordered_splits(),
         false => strategy,
     };
