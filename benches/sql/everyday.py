@@ -107,6 +107,11 @@ QUERIES = [
     ("such files: sessions", "files", f"SELECT k, SUM(n) AS n FROM {SESSIONS} GROUP BY k, {BOUNDS}"),
     ("such files: distinct counts in hopping windows", "files", f"SELECT COUNT(DISTINCT k) AS n FROM {SHORT_HOPS} GROUP BY {BOUNDS}"),
     ("such files: an interval join", "files", f"SELECT a.k, b.n FROM {PAIRS} AND b.ts <= a.ts AND {RECENT}"),
+    (
+        "such files: the same with a second time",
+        "files",
+        f"SELECT a.k, b.n FROM {PAIRS} AND FLOOR(a.ts TO DAY) = FLOOR(b.ts TO DAY) AND b.ts <= a.ts AND {RECENT}",
+    ),
     ("such files: a running sum", "files", "SELECT k, SUM(n) OVER (PARTITION BY k ORDER BY ts) AS total FROM t0"),
     ("such files: a temporal join", "files", f"{VERSIONS} SELECT b.n FROM t0 a JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.k = b.k"),
     (

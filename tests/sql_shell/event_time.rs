@@ -51,6 +51,17 @@ fn files_that_overlap_in_time_lose_no_row() {
 }
 
 #[test]
+fn an_interval_join_with_a_second_time_compares_no_distant_rows() {
+    let root = tempfile::tempdir().unwrap();
+    add(root.path(), "shops", 2, 0..600);
+    // It divides by zero for rows that are five minutes apart.
+    let query = "SELECT a.ts FROM t a LEFT JOIN t b ON FLOOR(a.ts TO DAY) = FLOOR(b.ts TO DAY)
+        AND 1 / (MINUTE(a.ts) - MINUTE(b.ts) - 5) = 0 AND b.ts BETWEEN a.ts - INTERVAL '1' SECOND AND a.ts";
+    let rows = run(&mut sql(&["-p", "1", "-e", &over(root.path(), "", query)])).succeeded();
+    assert_eq!(rows.matches("2026").count(), 4 * (600 + 599));
+}
+
+#[test]
 fn a_view_over_files_keeps_the_versions_of_the_file_that_is_read_last() {
     let root = tempfile::tempdir().unwrap();
     add(root.path(), "a", 1, 10..20);

@@ -89,7 +89,7 @@ mod tests {
     fn rows_expire_by_the_clock_and_not_by_watermarks() {
         let types = [0, 1].map(|_| vec![Type::BigInt; 2]);
         let shape = Shape { null_safe: vec![false], types, outer: [true, false], condition: None };
-        let expiry = [Expiry { time: 1, delay_ms: 100 }; 2];
+        let expiry = [Expiry { time: 1, delay_ms: 100, is_only_time: true }; 2];
         let spec = ClockedJoin(StreamingJoin::new(shape, [false; 2], Default::default(), Some(expiry)));
         let mut driven = Driven::new(spec, BACKENDS[0], Ttl::default());
         assert!(driven.push(0, &["+I 1 0", "+I 2 0"]).is_empty());

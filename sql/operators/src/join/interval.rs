@@ -33,6 +33,9 @@ const VALUE_BYTES_MAX: usize = if cfg!(test) { 48 } else { 2048 };
 pub struct Expiry {
     pub time: usize,
     pub delay_ms: i64,
+    /// Whether no other column of its input can be part of a bound. Older plans do not say.
+    #[serde(default)]
+    pub is_only_time: bool,
 }
 
 pub struct Interval {
@@ -120,7 +123,7 @@ impl Interval {
             shape: shape.clone(),
             expiry,
             granule_ms: ((expiry[0].delay_ms + expiry[1].delay_ms) / 4).max(1),
-            has_slices: compares_one_time(0) && compares_one_time(1),
+            has_slices: (0..2).all(|side| expiry[side].is_only_time || compares_one_time(side)),
             timers: [timers("left")?, timers("right")?],
             unmatched: shape.types.each_ref().map(|types| Output::new(types)),
         })
@@ -186,7 +189,7 @@ impl Interval {
     /// Adds a joined batch to its own side.
     pub fn store(&mut self, meeting: &Meeting, slots: &[u32], own: &mut Side) -> Result<()> {
         let Meeting { side, batch, matches, .. } = meeting;
-        let (Expiry { time, delay_ms }, is_outer) = (self.expiry[*side], self.shape.outer[*side]);
+        let (Expiry { time, delay_ms, .. }, is_outer) = (self.expiry[*side], self.shape.outer[*side]);
         let (encoder, times) =
             (Encoder::of_values(&batch.columns()[self.shape.keys()..]), times(&batch.columns()[time])?);
         // A row with a null key is only needed until it is padded.

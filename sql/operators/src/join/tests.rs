@@ -340,7 +340,7 @@ fn an_expired_partner_takes_no_padding_with_it() {
 }
 
 fn interval(outer: [bool; 2], on: fn(i64, i64) -> bool) -> StreamingJoin {
-    let expiry = [9, 4].map(|delay_ms| Expiry { time: 2, delay_ms });
+    let expiry = [9, 4].map(|delay_ms| Expiry { time: 2, delay_ms, is_only_time: false });
     StreamingJoin { expiry: Some(expiry), ..join(outer, [false; 2], Some(on)) }
 }
 

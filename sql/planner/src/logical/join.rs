@@ -74,10 +74,11 @@ fn expiry(inputs: &[Rel], on: &[Expr], side: usize, is_time: fn(Role) -> bool) -
             shifted_column(&of_one_side(expr, inputs[0].width()).filter(|found| found.0 == wanted)?.1)?;
         is_time(inputs[wanted].fields[column].role).then_some((column, offset))
     };
+    let is_only_time = inputs[side].fields.iter().filter(|field| is_time(field.role)).count() == 1;
     let bounds = on.iter().flat_map(inequalities).filter_map(|(small, large, _)| {
         let ((_, of_other), (time, of_own)) = (time_of(small, 1 - side)?, time_of(large, side)?);
         // A row at exactly the watermark still finds its partners.
-        Some(Expiry { time, delay_ms: of_own - of_other + 1 })
+        Some(Expiry { time, delay_ms: of_own - of_other + 1, is_only_time })
     });
     bounds.min_by_key(|expiry| expiry.delay_ms)
 }

@@ -20,8 +20,8 @@ use crate::physical::steps::LookedUp;
 pub type Term = usize;
 
 /// Fields of operators that only shape their search, their output or their errors.
-const NOT_OF_STATE: [&str; 7] =
-    ["unique", "cancels", "text", "table", "repeats", "with_before", "timeout_ms"];
+const NOT_OF_STATE: [&str; 8] =
+    ["unique", "cancels", "text", "table", "repeats", "with_before", "timeout_ms", "is_only_time"];
 /// The operators and their fields that the wording of EXPLAIN covers.
 const WORDED: &str = "Group Convert Join WindowJoin MultiJoin Sliced Sessions Rank FirstRow Sort FirstWins spec \
     condition keys calls retracts emit output conversion is_by_key varying shape expiry types grid time shift gap_ms width \
