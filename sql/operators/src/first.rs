@@ -126,8 +126,8 @@ impl Stateful for Waiting {
             // The timer of a replaced row may find a row that has come after the mark expired.
             if let Some((_, row)) = waiting(value).filter(|(time, _)| *time <= watermark) {
                 self.output.emit(RowKind::Insert, &[key, row], out)?;
-                table.value_mut(slot).clear();
-                *self.firsts.value_mut(slot) = EMITTED.to_vec();
+                table.set(slot, &[]);
+                self.firsts.set(slot, &EMITTED);
             }
         }
         Ok(true)

@@ -14,8 +14,9 @@ use flott_schema::{Error, Result};
 use flott_types::Type;
 
 use crate::amend::Amended;
-use crate::row::token::{items, put_bytes, remove_item, take_item};
-use crate::row::{Encoder, is_added};
+use crate::row::short::same;
+use crate::row::token::{items, put_bytes, remove_item, take_bytes, take_item};
+use crate::row::{Encoded, Encoder, is_added};
 use crate::state::{Budget, Keys, Maxima, RecordTable, Ttl};
 use crate::stateful::{Spec, Stateful};
 
@@ -162,9 +163,33 @@ impl Stateful for Repairing {
         self.live.fetch()?;
         let (columns, gaps) = batch.columns().split_at(self.spec.types.len());
         let (encoder, gaps) = (Encoder::of_values(&columns[self.spec.keys..]), gaps[0].as_boolean());
-        let (mut buffer, mut old) = (Vec::new(), Vec::new());
-        for (row, slot) in slots.into_iter().enumerate() {
-            let (kind, own) = (batch.kinds().get(row), encoder.row(row, &mut buffer));
+        let (mut encoded, mut buffer, mut old) = (Encoded::default(), Vec::new(), Vec::new());
+        encoded.fill(&encoder, 0..batch.len(), 0);
+        let mut changes = slots.iter().copied().enumerate();
+        while let Some((row, slot)) = changes.next() {
+            let (kind, own) = (batch.kinds().get(row), encoded.get(row as u32));
+            // A new key and a complete update pass as they are, and write once.
+            let mut stored = self.live.get(slot).2;
+            let new = match stored {
+                [] => Some(row),
+                _ => (!is_added(kind) && same(take_bytes(&mut stored), own) && stored.is_empty())
+                    .then_some(row + 1),
+            };
+            if let Some(new) = new
+                && slots.get(new) == Some(&slot)
+                && is_added(batch.kinds().get(new))
+                && !gaps.value(new)
+            {
+                self.changes.push_own(kind, row);
+                if new > row {
+                    changes.next();
+                    self.changes.push_own(batch.kinds().get(new), new);
+                }
+                buffer.clear();
+                put_bytes(encoded.get(new as u32), &mut buffer);
+                self.live.set(slot, &buffer);
+                continue;
+            }
             let rows = self.live.value_mut(slot);
             let existed = items(rows).last().map(|row| row.clone_into(&mut old)).is_some();
             apply_by_key(rows, kind, own);

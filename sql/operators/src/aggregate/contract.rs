@@ -138,7 +138,9 @@ pub fn put_number(call: &Call, count: i64, number: i128, to: &mut Vec<u8>) -> Op
         _ => number,
     };
     match call.argument_type {
-        Type::Decimal(..) => put_wide((number.unsigned_abs() < 10u128.pow(38)).then_some(number)?, to),
+        Type::Decimal(..) => {
+            put_wide((number.unsigned_abs() < const { 10u128.pow(38) }).then_some(number)?, to)
+        }
         Type::TinyInt => put_int(i8::try_from(number).ok()?.into(), to),
         Type::SmallInt => put_int(i16::try_from(number).ok()?.into(), to),
         Type::Int => put_int(i32::try_from(number).ok()?.into(), to),

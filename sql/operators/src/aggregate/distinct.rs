@@ -125,14 +125,19 @@ impl Distinct {
             masks[*call].set_indices().for_each(|row| wanted[row] |= 1 << bit);
         }
         for (row, wanted) in wanted.iter_mut().enumerate().filter(|(_, wanted)| **wanted != 0) {
+            let offset = paged.as_ref().map_or(0, |values| (values[row] as usize % PAGE) as u16);
+            if !self.retracts && self.seen.get(slots[row]).2.is_empty() {
+                let [low, high] = offset.to_le_bytes();
+                self.seen.set(slots[row], &[low, high, *wanted]);
+                continue;
+            }
             let value = self.seen.value_mut(slots[row]);
             if self.retracts {
                 let generation = accumulators.generation(groups.get(group_slots[row]).2);
                 *wanted =
                     count(value, self.calls.len(), generation, *wanted, is_added(batch.kinds().get(row)));
             } else {
-                let bits =
-                    bits_of(value, paged.as_ref().map_or(0, |values| (values[row] as usize % PAGE) as u16));
+                let bits = bits_of(value, offset);
                 (*wanted, *bits) = (*wanted & !*bits, *wanted | *bits);
             }
         }
@@ -145,7 +150,7 @@ impl Distinct {
     /// Drops some values of finished groups. Returns whether there were any.
     pub fn expire(&mut self, watermark: i64) -> Result<bool> {
         let is_due = self.deadlines.load_due(&mut self.seen, watermark)?;
-        self.seen.slots().take_while(|_| is_due).for_each(|slot| self.seen.value_mut(slot).clear());
+        self.seen.slots().take_while(|_| is_due).for_each(|slot| self.seen.set(slot, &[]));
         Ok(is_due)
     }
 

@@ -5,7 +5,7 @@
 use flott_dataflow::columnar::{ChangeBatch, Kinds};
 
 use super::pairs::PADDING;
-use crate::row::{Encoder, is_added};
+use crate::row::{Encoded, is_added};
 
 /// A retracted row, an added one, or both with the same join key. A missing one is [`PADDING`].
 #[derive(Clone, Copy, Debug)]
@@ -26,37 +26,6 @@ impl Change {
     #[inline]
     pub fn row(self) -> usize {
         self.old.min(self.new) as usize
-    }
-}
-
-/// The rows of a batch as they are stored, each after a header of zeros.
-#[derive(Default)]
-pub struct Items {
-    bytes: Vec<u8>,
-    starts: Vec<usize>,
-}
-
-impl Items {
-    pub fn encode(&mut self, batch: &ChangeBatch, keys: usize, header: usize) {
-        let encoder = Encoder::of_values(&batch.columns()[keys..]);
-        self.bytes.clear();
-        self.starts.clear();
-        for row in 0..batch.len() {
-            self.starts.push(self.bytes.len());
-            self.bytes.resize(self.bytes.len() + header, 0);
-            encoder.put(row, &mut self.bytes);
-        }
-        self.starts.push(self.bytes.len());
-    }
-
-    #[inline]
-    pub fn get(&self, row: u32) -> &[u8] {
-        &self.bytes[self.starts[row as usize]..self.starts[row as usize + 1]]
-    }
-
-    #[inline]
-    pub fn set_header(&mut self, row: u32, header: &[u8]) {
-        self.bytes[self.starts[row as usize]..][..header.len()].copy_from_slice(header);
     }
 }
 
@@ -85,7 +54,7 @@ pub fn changes(batch: &ChangeBatch, slots: &[u32]) -> Vec<Change> {
 }
 
 /// Merges a change with the previous one of its key if it retracts that one's row. Drops what changes nothing.
-pub fn cancel(changes: &mut Vec<Change>, slots: &[u32], slot_count: usize, items: &Items) {
+pub fn cancel(changes: &mut Vec<Change>, slots: &[u32], slot_count: usize, items: &Encoded) {
     let is_same =
         |one: u32, other: u32| one != PADDING && other != PADDING && items.get(one) == items.get(other);
     let mut latest = vec![usize::MAX; slot_count];

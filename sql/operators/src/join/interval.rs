@@ -195,6 +195,8 @@ impl Interval {
         // A row with a null key is only needed until it is padded.
         let unneeded = self.shape.null_keys(batch.columns()).filter(|_| !is_outer);
         let (mut item, mut timers) = (Vec::new(), HashSet::new());
+        // Most keys need one timer, which then takes no hash.
+        let mut first_timers = vec![None; own.flat.slots().len()];
         let mut sliced: BTreeMap<(u32, i64), Vec<u8>> = BTreeMap::new();
         own.flat.fetch()?;
         for (row, slot) in slots.iter().copied().enumerate() {
@@ -212,7 +214,9 @@ impl Interval {
                 put_bytes(&item, sliced.entry((slot, slice)).or_default());
             } else {
                 put_entry(own.lists.pages.stamp(), &item, own.flat.value_mut(slot));
-                timers.insert((slot, slice));
+                if *first_timers[slot as usize].get_or_insert(slice) != slice {
+                    timers.insert((slot, slice));
+                }
             }
         }
         let [of_keys, of_slices] = &mut self.timers[*side];
@@ -230,7 +234,8 @@ impl Interval {
             }
             entries(&added).try_for_each(|entry| own.lists.list(list).push(entry.item))?;
         }
-        timers.into_iter().try_for_each(|(slot, time)| of_keys.set(&own.flat, slot, time))
+        let firsts = (0..).zip(first_timers).filter_map(|(slot, time)| Some((slot, time?)));
+        firsts.chain(timers).try_for_each(|(slot, time)| of_keys.set(&own.flat, slot, time))
     }
 
     /// A step of removing the rows that a watermark has passed, and of padding those without a match.
@@ -257,19 +262,21 @@ impl Interval {
             _ => Ok(()),
         };
         if of_keys.load_due(&mut own.flat, watermark)? {
+            let mut kept = Vec::new();
             for slot in own.flat.slots() {
-                let (value, mut kept) = (std::mem::take(own.flat.value_mut(slot)), Vec::new());
-                for entry in entries(&value) {
+                let (_, key, value) = own.flat.get(slot);
+                kept.clear();
+                for entry in entries(value) {
                     let has_expired = match entry.item {
                         [] => entry.stamp <= watermark,
-                        item => expire(own.flat.get(slot).1, item, unmatched),
+                        item => expire(key, item, unmatched),
                     };
                     if !has_expired {
                         kept.extend_from_slice(&value[entry.place]);
                     }
                     pad(unmatched, BATCH_ROWS)?;
                 }
-                *own.flat.value_mut(slot) = kept;
+                own.flat.set(slot, &kept);
             }
         } else if of_slices.load_due(&mut own.lists.keys, watermark)? {
             own.lists.fetch()?;

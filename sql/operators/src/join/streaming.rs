@@ -11,7 +11,7 @@ use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::changes::{Change, Items, cancel, changes, starts_update};
+use super::changes::{Change, cancel, changes, starts_update};
 use super::deferred::{Deferral, Deferred, PARTNERS_MIN};
 use super::interval::{Expiry, Interval};
 use super::meeting::{Meeting, Run};
@@ -22,7 +22,7 @@ use super::side::{Found, Layout, Place, Side};
 use crate::amend::{Matched, match_retractions};
 use crate::batch::join::ordered::Limits;
 use crate::lists::{Identity, Lists, is_long};
-use crate::row::{Encoder, is_added};
+use crate::row::{Encoded, Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
 
@@ -138,7 +138,7 @@ struct Joining {
     has_waited: bool,
     current: Option<Part>,
     /// The rows of `current`, unless its side is a log or timed.
-    items: Items,
+    items: Encoded,
     part_rows: [usize; 2],
 }
 
@@ -166,7 +166,7 @@ impl Spec for StreamingJoin {
             deferred: Default::default(),
             has_waited: false,
             current: None,
-            items: Items::default(),
+            items: Encoded::default(),
             part_rows: [64; 2],
         }))
     }
@@ -244,7 +244,8 @@ impl Joining {
         let slots = self.sides[side].touch(&Keys::of(&batch, self.spec.shape.keys(), &self.ctx)?)?;
         let slot_count = self.sides[side].keys().slots().len();
         if !self.spec.is_log(side) && self.interval.is_none() {
-            self.items.encode(&batch, self.spec.shape.keys(), self.spec.count_bytes(side));
+            let encoder = Encoder::of_values(&batch.columns()[self.spec.shape.keys()..]);
+            self.items.fill(&encoder, 0..batch.len(), self.spec.count_bytes(side));
         }
         let (mut changes, mut amended) = (changes(&batch, &slots), None);
         if !self.spec.varying[side].is_empty() {

@@ -42,16 +42,19 @@ pub fn set_word(bytes: &mut [u8], at: usize, word: u32) {
 
 #[inline]
 pub fn entries_from(value: &[u8], mut start: usize, has_hashes: bool) -> impl Iterator<Item = Entry<'_>> {
-    std::iter::from_fn(move || {
-        let mut rest = value.get(start..).filter(|rest| !rest.is_empty())?;
-        let mut hash = 0;
-        if has_hashes {
-            (hash, rest) = (word(rest, 0), &rest[4..]);
-        }
-        let stamp = if rest[0] < BYTES_TAG_MIN { take_int(&mut rest) } else { UNSTAMPED };
-        let (item, end) = (take_bytes(&mut rest), value.len() - rest.len());
-        Some(Entry { hash, stamp, item, place: std::mem::replace(&mut start, end)..end })
-    })
+    std::iter::from_fn(
+        #[inline(always)]
+        move || {
+            let mut rest = value.get(start..).filter(|rest| !rest.is_empty())?;
+            let mut hash = 0;
+            if has_hashes {
+                (hash, rest) = (word(rest, 0), &rest[4..]);
+            }
+            let stamp = if rest[0] < BYTES_TAG_MIN { take_int(&mut rest) } else { UNSTAMPED };
+            let (item, end) = (take_bytes(&mut rest), value.len() - rest.len());
+            Some(Entry { hash, stamp, item, place: std::mem::replace(&mut start, end)..end })
+        },
+    )
 }
 
 /// The entries of a short list.

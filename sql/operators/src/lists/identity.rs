@@ -3,6 +3,7 @@
 use flott_types::Type;
 
 use super::format::Entry;
+use crate::row::short::same;
 use crate::row::token::skip_value;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -100,7 +101,7 @@ impl Identity {
         retraction: &[u8],
     ) -> Option<Entry<'a>> {
         let row = &retraction[self.header..];
-        let is_equal = |entry: &Entry| entry.item[self.header..] == *row;
+        let is_equal = |entry: &Entry| same(&entry.item[self.header..], row);
         let Some(columns) = self.columns.as_ref().filter(|_| self.rule != Rule::Equal) else {
             return entries.find(is_equal);
         };

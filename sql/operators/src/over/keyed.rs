@@ -94,6 +94,7 @@ impl Keyed {
     /// The header of a key, and what follows it.
     #[inline]
     pub fn read(&self, slot: u32) -> Result<(Header, &[u8])> {
+        self.table.look_ahead(slot);
         match self.table.get(slot).2 {
             [] => Ok((Header { last_ms: i64::MIN, touched_ms: 0, has_timer: false }, &[])),
             [VERSION, has_timer, rest @ ..] => {

@@ -5,6 +5,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 
 use super::{Orders, Rank};
+use crate::row::short::same;
 use crate::row::token::{pairs, put_bytes, put_int};
 use crate::row::{Encoder, Output};
 use crate::state::sorted::FormerBags;
@@ -56,33 +57,38 @@ impl ShortTops {
         best.sort_unstable_by_key(rank);
     }
 
-    /// Emits the difference between two tops of a key.
-    fn emit(
-        &mut self,
-        slot: u32,
-        old: &[u8],
-        new: &[u8],
-        with_before: bool,
-        out: &mut ColumnarOutput<'_>,
-    ) -> Result<()> {
-        let key = self.tops.get(slot).1;
-        let (mut old, mut new) = (pairs(old).peekable(), pairs(new).peekable());
+    /// Emits the difference between the stored top of a key and a new one.
+    fn emit(&mut self, slot: u32, new: &[u8], with_before: bool, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let (_, key, old) = self.tops.get(slot);
+        let (mut olds, mut news) = (pairs(old), pairs(new));
+        let (mut next_old, mut next_new) = (olds.next(), news.next());
         let by_position = self.spec.with_number || self.spec.limit == 1;
         for number in 1.. {
-            let (old, new) = match (old.peek(), new.peek()) {
+            let (old, new) = match (next_old, next_new) {
                 (None, None) => break,
-                (Some(one), Some(other)) if !by_position && one < other => (old.next(), None),
-                (Some(one), Some(other)) if !by_position && one > other => (None, new.next()),
-                _ => (old.next(), new.next()),
+                (Some(one), Some(other))
+                    if !(by_position || same(one.0, other.0) && same(one.1, other.1)) =>
+                {
+                    if one < other {
+                        (next_old, None)
+                    } else {
+                        (None, next_new)
+                    }
+                }
+                both => both,
             };
+            next_old = if old.is_some() { olds.next() } else { next_old };
+            next_new = if new.is_some() { news.next() } else { next_new };
             self.number.clear();
             if self.spec.with_number {
                 put_int(number, &mut self.number);
             }
             let (ends, old, new) = ([key, &self.number], old.map(|old| old.1), new.map(|new| new.1));
             match new {
-                Some(new) if self.repeats && old == Some(new) => {
-                    self.output.repeat(ends, new, with_before, out)?
+                Some(new) if old.is_some_and(|old| same(old, new)) => {
+                    if self.repeats {
+                        self.output.repeat(ends, new, with_before, out)?
+                    }
                 }
                 _ => self.output.change(ends, old, new, with_before, out)?,
             }
@@ -98,16 +104,15 @@ impl ShortTops {
         orders: &Orders,
         out: &mut ColumnarOutput<'_>,
     ) -> Result<()> {
-        let (mut best, mut winners, mut kinds) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut best, mut winners, mut kinds, mut top) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for slot in self.tops.slots() {
             self.candidates(self.tops.get(slot).2, rows.of(slot), orders, &mut best);
             let Some(winner) = best.pop() else { continue };
-            let top = self.tops.value_mut(slot);
-            kinds.push(if top.is_empty() { RowKind::Insert } else { RowKind::UpdateAfter });
+            kinds.push(if self.tops.get(slot).2.is_empty() { RowKind::Insert } else { RowKind::UpdateAfter });
             winners.push(winner);
             top.clear();
-            top.reserve_exact(orders.of(winner).len() + 2);
-            [orders.of(winner), &[]].into_iter().for_each(|part| put_bytes(part, top));
+            [orders.of(winner), &[]].into_iter().for_each(|part| put_bytes(part, &mut top));
+            self.tops.set(slot, &top);
         }
         let mut columns = batch.take(winners)?.columns()[..self.spec.width].to_vec();
         if self.spec.with_number {
@@ -157,10 +162,10 @@ impl ShortTops {
                     }
                 }
             }
-            let old = std::mem::replace(self.tops.value_mut(slot), new.clone());
             if let Emit::Changes { with_before } = self.spec.emit {
-                self.emit(slot, &old, &new, with_before, out)?;
+                self.emit(slot, &new, with_before, out)?;
             }
+            self.tops.set(slot, &new);
         }
         Ok(())
     }
@@ -191,7 +196,7 @@ impl Stateful for ShortTops {
                     .flat_map(<[_; 2]>::from)
                     .for_each(|part| put_bytes(part, &mut top));
             }
-            self.emit(slot, &[], &top, false, out)?;
+            self.emit(slot, &top, false, out)?;
         }
         Ok(true)
     }

@@ -178,7 +178,7 @@ pub fn put_unordered(ty: &Type, descending: bool, ordered: &[u8], to: &mut Vec<u
 }
 
 /// Encodes rows of some columns of one batch.
-pub struct Encoder(Vec<(Values, Option<NullBuffer>)>);
+pub struct Encoder(pub(super) Vec<(Values, Option<NullBuffer>)>);
 
 impl Encoder {
     pub fn new<'a>(columns: impl IntoIterator<Item = &'a ArrayRef>, is_key: bool) -> Self {

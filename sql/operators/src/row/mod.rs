@@ -5,11 +5,14 @@
 
 mod decode;
 mod encode;
+mod encoded;
+pub(crate) mod short;
 pub(crate) mod token;
 
 pub(crate) use decode::{Output, narrow};
 pub(crate) use encode::{Encoder, Values, float_of, integers, put_unordered, times};
 pub use encode::{SortKey, with_time_origin};
+pub(crate) use encoded::Encoded;
 
 use flott_dataflow::columnar::RowKind;
 use flott_schema::Error;

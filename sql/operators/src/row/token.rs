@@ -4,6 +4,8 @@
 
 use flott_types::Type;
 
+use super::short::copy;
+
 pub const NULL: u8 = 0;
 /// The tag of an integer is this plus its byte count, or for a negative one this minus one minus the count.
 const ZERO: u8 = 0x10;
@@ -12,18 +14,40 @@ const LONG_BYTES: u8 = 0x3f;
 /// This plus the length.
 const SHORT_BYTES: u8 = 0x40;
 
-#[inline]
-pub fn put_int(value: i64, to: &mut Vec<u8>) {
+/// The longest integer.
+pub const INT_BYTES: usize = 9;
+
+/// The tag of an integer, its bytes with padding, and its length without.
+#[inline(always)]
+fn int_parts(value: i64) -> (u8, [u8; 8], usize) {
     let sign = value >> 63;
     let len = (71 - (value ^ sign).leading_zeros()) / 8;
-    let end = to.len() + 1 + len as usize;
-    // Writing a fixed size and truncating avoids a call to `memcpy`.
-    to.push(ZERO.wrapping_add(len as u8 ^ sign as u8));
-    to.extend_from_slice(&value.wrapping_shl(64 - 8 * len).to_be_bytes());
-    to.truncate(end);
+    (
+        ZERO.wrapping_add(len as u8 ^ sign as u8),
+        value.wrapping_shl(64 - 8 * len).to_be_bytes(),
+        1 + len as usize,
+    )
 }
 
-#[inline]
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub fn put_int(value: i64, to: &mut Vec<u8>) {
+    let ((tag, bytes, len), start) = (int_parts(value), to.len());
+    // Writing a fixed size and truncating avoids a call to `memcpy`.
+    to.push(tag);
+    to.extend_from_slice(&bytes);
+    to.truncate(start + len);
+}
+
+/// Like [`put_int`], at the start of [`INT_BYTES`] or more. Returns its length.
+#[inline(always)]
+pub fn write_int(value: i64, to: &mut [u8]) -> usize {
+    let (tag, bytes, len) = int_parts(value);
+    to[1..INT_BYTES].copy_from_slice(&bytes);
+    to[0] = tag;
+    len
+}
+
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub fn take_int(from: &mut &[u8]) -> i64 {
     let tag = from[0].wrapping_sub(ZERO) as i8;
     let (sign, len) = (i64::from(tag >> 7), (tag ^ tag >> 7) as usize);
@@ -44,9 +68,15 @@ pub fn take_int(from: &mut &[u8]) -> i64 {
 
 /// The low half is signed, so that small values of both signs are short.
 #[inline]
+pub fn halves(value: i128) -> [i64; 2] {
+    [(value.wrapping_sub(i128::from(value as i64)) >> 64) as i64, value as i64]
+}
+
+#[inline]
 pub fn put_wide(value: i128, to: &mut Vec<u8>) {
-    put_int((value.wrapping_sub(i128::from(value as i64)) >> 64) as i64, to);
-    put_int(value as i64, to);
+    let [high, low] = halves(value);
+    put_int(high, to);
+    put_int(low, to);
 }
 
 #[inline]
@@ -54,38 +84,66 @@ pub fn take_wide(from: &mut &[u8]) -> i128 {
     (i128::from(take_int(from)) << 64).wrapping_add(take_int(from).into())
 }
 
-#[inline]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
+    #[inline(never)]
+    fn put_long(len: usize, to: &mut Vec<u8>) {
+        to.push(LONG_BYTES);
+        put_int(len as i64, to);
+    }
     match u8::try_from(bytes.len() + usize::from(SHORT_BYTES)) {
         Ok(tag) => to.push(tag),
-        Err(_) => {
-            to.push(LONG_BYTES);
-            put_int(bytes.len() as i64, to);
-        }
+        Err(_) => put_long(bytes.len(), to),
     }
     to.extend_from_slice(bytes);
 }
 
-/// Like [`put_bytes`], for a string that an Arrow view holds itself. Returns `false` for a longer one.
+/// Like [`put_bytes`], at the start of a slice. Returns its length.
+#[inline]
+pub fn write_bytes(bytes: &[u8], to: &mut [u8]) -> usize {
+    let tag = u8::try_from(bytes.len() + usize::from(SHORT_BYTES));
+    to[0] = tag.unwrap_or(LONG_BYTES);
+    let start = 1 + if tag.is_ok() { 0 } else { write_int(bytes.len() as i64, &mut to[1..]) };
+    copy(bytes, &mut to[start..]);
+    start + bytes.len()
+}
+
+/// The padded token and its length, for a string that an Arrow view holds itself.
+#[inline(always)]
+fn inlined(view: u128) -> Option<([u8; 16], usize)> {
+    let len = view as u32 as usize;
+    (len <= 12).then(|| ((view >> 32 << 8 | u128::from(SHORT_BYTES + len as u8)).to_le_bytes(), 1 + len))
+}
+
+/// Like [`put_bytes`], for such a string. Returns `false` for a longer one.
 #[inline(always)]
 pub fn put_inlined(view: u128, to: &mut Vec<u8>) -> bool {
-    let len = view as u32 as usize;
-    if len > 12 {
-        return false;
-    }
-    let end = to.len() + 1 + len;
-    to.extend_from_slice(&(view >> 32 << 8 | u128::from(SHORT_BYTES + len as u8)).to_le_bytes());
-    to.truncate(end);
+    let (Some((token, len)), start) = (inlined(view), to.len()) else { return false };
+    to.extend_from_slice(&token);
+    to.truncate(start + len);
     true
+}
+
+/// The same at the start of 16 bytes or more. Returns its length.
+#[inline(always)]
+pub fn write_inlined(view: u128, to: &mut [u8]) -> Option<usize> {
+    let (token, len) = inlined(view)?;
+    to[..token.len()].copy_from_slice(&token);
+    Some(len)
+}
+
+#[inline(never)]
+fn take_long(mut from: &[u8]) -> (&[u8], &[u8]) {
+    let len = take_int(&mut from) as usize;
+    from.split_at(len)
 }
 
 #[inline(always)]
 pub fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
-    let tag = from[0];
-    *from = &from[1..];
-    let len = if tag == LONG_BYTES { take_int(from) as usize } else { usize::from(tag - SHORT_BYTES) };
+    let (tag, rest) = (from[0], &from[1..]);
     let bytes;
-    (bytes, *from) = from.split_at(len);
+    (bytes, *from) =
+        if tag == LONG_BYTES { take_long(rest) } else { rest.split_at(usize::from(tag - SHORT_BYTES)) };
     bytes
 }
 
@@ -133,7 +191,10 @@ pub fn take_item(list: &mut Vec<u8>, is_wanted: impl Fn(&[u8]) -> bool) -> Optio
 
 /// Splits a sequence of pairs of byte strings.
 pub fn pairs(mut from: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
-    std::iter::from_fn(move || (!from.is_empty()).then(|| (take_bytes(&mut from), take_bytes(&mut from))))
+    std::iter::from_fn(
+        #[inline(always)]
+        move || if from.is_empty() { None } else { Some((take_bytes(&mut from), take_bytes(&mut from))) },
+    )
 }
 
 /// Skips all tokens of one value.

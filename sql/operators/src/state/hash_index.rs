@@ -24,7 +24,7 @@ impl HashIndex {
         prefetch(&self.0[self.home(hash)]);
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn find(&self, hash: u64, is_wanted: impl Fn(usize) -> bool) -> Option<usize> {
         let mut at = self.home(hash);
         loop {

@@ -80,11 +80,7 @@ impl Keys {
 
     /// Most keys are listed once.
     pub fn list(&self) -> KeyList {
-        let mut keys = KeyList::default();
-        self.distinct
-            .iter()
-            .for_each(|(row, group)| _ = keys.push(*group, |key| self.encoder.put(*row as usize, key)));
-        keys
+        KeyList::of(&self.encoder, &self.distinct)
     }
 
     /// The slot of each row, from those of [`Self::list`].

@@ -11,6 +11,7 @@ mod chunks;
 mod deletion;
 mod entry;
 mod eviction;
+mod key_list;
 mod stamps;
 #[cfg(test)]
 mod tests;
@@ -32,8 +33,10 @@ use super::budget::Budget;
 use super::hash_index::HashIndex;
 use super::key_filter::KeyFilter;
 use super::stored::{Maxima, spec, split_group};
+use crate::row::short::same;
 use chunks::Chunks;
 use entry::Entry;
+pub use key_list::KeyList;
 pub use stamps::split_stamp;
 use stamps::{NEVER, Stamps, restamp, rewrite_rows};
 use writer::Writer;
@@ -53,24 +56,6 @@ const _: () = assert!(ScanRange::PART_BYTES == size_of::<i64>() + size_of::<u16>
 const VECTORS_MAX: usize = 8192;
 /// How many keys ahead memory is prefetched.
 const AHEAD: usize = 8;
-
-/// Encoded keys that are looked up together.
-#[derive(Default)]
-pub struct KeyList {
-    bytes: Vec<u8>,
-    keys: Vec<(u16, Range<usize>)>,
-}
-
-impl KeyList {
-    /// Adds the key that `write` appends, and returns its position.
-    #[inline]
-    pub fn push(&mut self, group: u16, write: impl FnOnce(&mut Vec<u8>)) -> u32 {
-        let start = self.bytes.len();
-        write(&mut self.bytes);
-        self.keys.push((group, start..self.bytes.len()));
-        self.keys.len() as u32 - 1
-    }
-}
 
 #[derive(Clone, Copy)]
 struct Slot {
@@ -299,9 +284,8 @@ impl RecordTable {
     }
 
     /// Like [`Self::touch`] for each key, with their cache misses overlapped.
-    pub fn touch_all(&mut self, KeyList { bytes, keys }: &KeyList) -> Vec<u32> {
-        let keys = keys.iter().map(|(group, key)| (*group, &bytes[key.clone()]));
-        self.each(keys, |table, hash, group, key| {
+    pub fn touch_all(&mut self, keys: &KeyList) -> Vec<u32> {
+        self.each(keys.iter(), |table, hash, group, key| {
             table.find(hash, key).unwrap_or_else(|| table.insert(hash, group, key))
         })
     }
@@ -349,9 +333,13 @@ impl RecordTable {
             .or_else(|| self.filter.may_have(hash, key).then(|| self.insert(hash, group, key)))
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn find(&mut self, hash: u64, key: &[u8]) -> Option<u32> {
-        let at = self.index.find(hash, |at| self.entries[at].key() == key)?;
+        let at = self.index.find(
+            hash,
+            #[inline(always)]
+            |at| same(self.entries[at].key(), key),
+        )?;
         let entry = &mut self.entries[at];
         if entry.touched < self.first_touch {
             entry.touched = self.first_touch + self.slots.len() as u64;
@@ -473,7 +461,32 @@ impl RecordTable {
         value
     }
 
-    fn open_value(&mut self, slot: u32) {
+    /// Replaces a fetched value. It need not be opened for that.
+    #[inline]
+    pub fn set(&mut self, slot: u32, value: &[u8]) {
+        let Slot { entry, open } = self.slots[slot as usize];
+        let key_bytes = self.entries[entry as usize].key().len();
+        if open != CLOSED || key_bytes + value.len() > VALUE_BYTES_MAX {
+            return value.clone_into(self.value_mut(slot));
+        }
+        self.mark_dirty(slot);
+        let entry = &mut self.entries[entry as usize];
+        let before = Counted::of(entry);
+        entry.set(value);
+        let after = Counted::of(entry);
+        self.recount(before, after);
+    }
+
+    /// Prefetches for a pass over the slots that has reached this one. Those of a large batch have left the cache again.
+    #[inline]
+    pub fn look_ahead(&self, slot: u32) {
+        let entry = |ahead: usize| Some(&self.entries[self.slots.get(slot as usize + ahead)?.entry as usize]);
+        entry(AHEAD).into_iter().for_each(prefetch);
+        entry(AHEAD / 2).inspect(|entry| entry.warm(2));
+    }
+
+    #[inline(always)]
+    fn mark_dirty(&mut self, slot: u32) {
         let (at, listed_max) = (self.slots[slot as usize].entry, self.entries.len() / LISTED_PART);
         if let Some(stamps) = &mut self.stamps {
             stamps.written[at as usize] = stamps.now_ms;
@@ -485,7 +498,11 @@ impl RecordTable {
                 dirty => *dirty = None,
             }
         }
-        let open = self.opened.len();
+    }
+
+    fn open_value(&mut self, slot: u32) {
+        self.mark_dirty(slot);
+        let (entry, open) = (&mut self.entries[self.slots[slot as usize].entry as usize], self.opened.len());
         if self.values.len() == open {
             self.values.push(Vec::new());
         }

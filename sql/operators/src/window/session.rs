@@ -3,6 +3,10 @@
 //! A key's value is the time of its timer, then its open sessions in order: start, end and contents. Rows within
 //! one gap-sized bucket always share a session, so a batch is pre-aggregated by bucket.
 
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, Int64Array};
+
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::{OperatorContext, count};
 use flott_schema::Result;
@@ -16,7 +20,7 @@ use super::shift::{Shift, WallClock};
 use crate::aggregate::{Accumulators, Call};
 use crate::row::token::{items, put_bytes, put_int, take_int};
 use crate::row::{Encoder, Output, times};
-use crate::state::{Budget, Clock, Deadlines, KeyList, Keys, RecordTable, RowsByKey, Ttl};
+use crate::state::{Budget, Clock, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// A larger value parks its older sessions.
@@ -47,6 +51,7 @@ struct Merging {
     /// In window time, like the sessions.
     clock: Clock,
     output: Output,
+    value: Vec<u8>,
 }
 
 impl Sessions {
@@ -72,6 +77,7 @@ impl Spec for Sessions {
             wall: self.shift.wall_clock(),
             clock: Clock::open(ctx)?,
             output: Output::new(&self.output),
+            value: Vec::new(),
         }))
     }
 }
@@ -89,13 +95,15 @@ fn take_timer(value: &mut &[u8]) -> i64 {
 impl Merging {
     /// Stores a key's sessions. A timer that is too early stays, and is renewed when it fires.
     fn store(&mut self, slot: u32, timer: i64, sessions: &[u8], watermark: i64) -> Result<()> {
-        let value = self.open.value_mut(slot);
-        value.clear();
-        let Some(due) = Session::all(sessions).next().map(|first| first.end - 1) else { return Ok(()) };
+        let Some(due) = Session::all(sessions).next().map(|first| first.end - 1) else {
+            self.open.set(slot, &[]);
+            return Ok(());
+        };
         let due = if due < timer { timer_for(due, self.spec.gap_ms, watermark) } else { due };
-        value.reserve_exact(sessions.len() + 9);
-        put_int(timer.min(due), value);
-        value.extend_from_slice(sessions);
+        self.value.clear();
+        put_int(timer.min(due), &mut self.value);
+        self.value.extend_from_slice(sessions);
+        self.open.set(slot, &self.value);
         if due < timer { self.deadlines.set(&self.open, slot, due) } else { Ok(()) }
     }
 
@@ -127,15 +135,14 @@ impl Merging {
         Ok(())
     }
 
-    /// Merges sessions into the values of their keys, which become the table's batch. Only new ones get parked.
-    fn add(&mut self, owners: &KeyList, parts: &[Session<'_>], are_new: bool) -> Result<()> {
+    /// Merges sessions into the values of their slots. Only new ones get parked.
+    fn add(&mut self, owners: &[u32], parts: &[Session<'_>], are_new: bool) -> Result<()> {
         let mut buffer = Vec::new();
-        self.open.begin()?;
-        let owners = self.open.touch_all(owners);
         self.open.fetch()?;
         let (owners, mut new, mut merged) =
-            (RowsByKey::new(&owners, self.open.slots().len()), Vec::new(), Vec::new());
+            (RowsByKey::new(owners, self.open.slots().len()), Vec::new(), Vec::new());
         for slot in self.open.slots() {
+            self.open.look_ahead(slot);
             new.extend(owners.of(slot).iter().map(|part| parts[*part as usize]));
             new.sort_unstable();
             let (group, _, mut value) = self.open.get(slot);
@@ -172,24 +179,27 @@ impl Stateful for Merging {
     fn process(&mut self, _input: usize, batch: ChangeBatch, _out: &mut ColumnarOutput<'_>) -> Result<()> {
         let Sessions { keys, gap_ms, time, .. } = self.spec;
         let times = self.wall.times(times(&batch.columns()[time])?);
-        let numbers: Vec<i64> = times.iter().map(|time| time.div_euclid(gap_ms)).collect();
-        let (mut buckets, mut buffer) = (RecordTable::default(), Vec::new());
-        let slots = Keys::prefixed(Some(numbers), &batch, keys, &self.ctx)?.slots(&mut buckets)?;
+        let owners = Keys::of(&batch, keys, &self.ctx)?.slots(&mut self.open)?;
+        let numbers = Int64Array::from_iter_values(times.iter().map(|time| time.div_euclid(gap_ms)));
+        let buckets = [numbers, owners.iter().map(|slot| i64::from(*slot)).collect::<Vec<_>>().into()];
+        // A bucket that is listed twice is merged like any sessions that touch.
+        let (firsts, slots) =
+            Encoder::of_keys(&buckets.map(|one| Arc::new(one) as ArrayRef)).distinct(batch.len());
+        let (mut contents, mut buffer) = (vec![Vec::new(); firsts.len()], Vec::new());
         if let Some(accumulators) = &self.accumulators {
-            accumulators.add(&mut buckets, &slots, &batch, &accumulators.masks(&batch))?;
+            accumulators.add_to(&mut contents, &slots, &batch, &accumulators.masks(&batch))?;
         } else {
             let encoder = Encoder::of_values(&batch.columns()[keys..]);
-            slots
-                .iter()
-                .enumerate()
-                .for_each(|(row, slot)| put_bytes(encoder.row(row, &mut buffer), buckets.value_mut(*slot)));
+            for (row, slot) in slots.iter().enumerate() {
+                put_bytes(encoder.row(row, &mut buffer), &mut contents[*slot as usize]);
+            }
         }
-        let (mut parts, mut owners) = (Vec::new(), KeyList::default());
-        for (group, mut key, contents) in buckets.slots().map(|slot| buckets.get(slot)) {
-            take_int(&mut key);
-            owners.push(group, |to| to.extend_from_slice(key));
-            parts.push(Session { start: i64::MAX, end: i64::MIN, contents });
-        }
+        let owners = Vec::from_iter(firsts.iter().map(|row| owners[*row as usize]));
+        let mut parts = Vec::from_iter(contents.iter().map(|contents| Session {
+            start: i64::MAX,
+            end: i64::MIN,
+            contents,
+        }));
         for (slot, time) in slots.iter().zip(&times) {
             let part = &mut parts[*slot as usize];
             (part.start, part.end) = (part.start.min(*time), part.end.max(time + gap_ms));
@@ -202,6 +212,8 @@ impl Stateful for Merging {
         let mut until = watermark;
         if let Some(page) = self.parked.take(watermark)? {
             let (owners, parts) = page.sessions();
+            self.open.begin()?;
+            let owners = self.open.touch_all(&owners);
             self.add(&owners, &parts, false)?;
             until = page.until;
         } else if !self.deadlines.load_due(&mut self.open, watermark)? {

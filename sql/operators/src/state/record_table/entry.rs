@@ -4,6 +4,8 @@
 
 use flott_dataflow::state::prefetch;
 
+use crate::row::short::copy;
+
 const INLINE_BYTES: usize = 45;
 const SHORT_KEY_BYTES: usize = 22;
 /// A larger vector is not kept for the next value.
@@ -115,7 +117,7 @@ impl Entry {
             Contents::Inline { key_len, len, bytes } => {
                 let (start, end) = (usize::from(*key_len), usize::from(*key_len) + from.len());
                 if let Some(room) = bytes.get_mut(start..end) {
-                    room.copy_from_slice(from);
+                    copy(from, room);
                     *len = end as u8;
                 } else {
                     // The vector may have grown for another value.
@@ -133,6 +135,29 @@ impl Entry {
                 if value.is_empty() {
                     self.clear();
                 }
+            }
+        }
+    }
+
+    /// Replaces the value of a closed entry.
+    #[inline]
+    pub fn set(&mut self, new: &[u8]) {
+        let (start, end) = (self.key().len(), self.key().len() + new.len());
+        match &mut self.contents {
+            Contents::Inline { len, bytes, .. } if end <= INLINE_BYTES => {
+                copy(new, &mut bytes[start..]);
+                *len = end as u8;
+            }
+            Contents::ShortKey { value, .. } | Contents::LongKey { value, .. } if end > INLINE_BYTES => {
+                match (new.len()..=2 * new.len()).contains(&value.capacity()) {
+                    true => new.clone_into(value),
+                    false => *value = new.to_vec(),
+                }
+            }
+            Contents::Inline { .. } => self.contents = Contents::new(self.key(), new.to_vec()),
+            _ => {
+                self.clear();
+                self.set(new);
             }
         }
     }
