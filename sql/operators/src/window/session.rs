@@ -3,9 +3,7 @@
 //! A key's value is the time of its timer, then its open sessions in order: start, end and contents. Rows within
 //! one gap-sized bucket always share a session, so a batch is pre-aggregated by bucket.
 
-use std::sync::Arc;
-
-use arrow_array::{ArrayRef, Int64Array};
+use hashbrown::HashMap;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::{OperatorContext, count};
@@ -13,12 +11,12 @@ use flott_schema::Result;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
-use super::grid::encode_bounds;
+use super::grid::{Grid, encode_bounds};
 use super::numbered::Numbered;
 use super::parked::{KEPT, Parked, Session};
 use super::shift::{Shift, WallClock};
 use crate::aggregate::{Accumulators, Call};
-use crate::row::token::{items, put_bytes, put_int, take_int};
+use crate::row::token::{INT_BYTES, items, put_bytes, put_int, take_int};
 use crate::row::{Encoder, Output, times};
 use crate::state::{Budget, Clock, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
@@ -51,6 +49,7 @@ struct Merging {
     /// In window time, like the sessions.
     clock: Clock,
     output: Output,
+    /// A small value that is being written.
     value: Vec<u8>,
 }
 
@@ -88,6 +87,23 @@ pub(super) fn timer_for(due: i64, gap_ms: i64, watermark: i64) -> i64 {
     Some(due - due.rem_euclid((gap_ms / 4).max(1))).filter(|early| *early > watermark).unwrap_or(due)
 }
 
+/// The key of each bucket, and the bucket of each row. A key's first bucket has the key's own number, and needs no hash.
+fn buckets(keys: &[u32], key_count: usize, times: &[i64], gap_ms: i64) -> (Vec<u32>, Vec<u32>) {
+    let (mut owners, mut firsts, mut others) =
+        (Vec::from_iter(0..key_count as u32), vec![None; key_count], HashMap::new());
+    let ends = Grid { size: gap_ms, step: gap_ms, offset: 0, cumulates: false }.ends_after(times);
+    let of_rows = Vec::from_iter(keys.iter().zip(ends).map(|(&key, end)| {
+        if *firsts[key as usize].get_or_insert(end) == end {
+            return key;
+        }
+        *others.entry((key, end)).or_insert_with(|| {
+            owners.push(key);
+            owners.len() as u32 - 1
+        })
+    }));
+    (owners, of_rows)
+}
+
 fn take_timer(value: &mut &[u8]) -> i64 {
     if value.is_empty() { i64::MAX } else { take_int(value) }
 }
@@ -100,10 +116,15 @@ impl Merging {
             return Ok(());
         };
         let due = if due < timer { timer_for(due, self.spec.gap_ms, watermark) } else { due };
-        self.value.clear();
-        put_int(timer.min(due), &mut self.value);
-        self.value.extend_from_slice(sessions);
-        self.open.set(slot, &self.value);
+        let is_small = sessions.len() <= VALUE_BYTES_MAX;
+        let value = if is_small { &mut self.value } else { self.open.value_mut(slot) };
+        value.clear();
+        value.reserve_exact(sessions.len() + INT_BYTES);
+        put_int(timer.min(due), value);
+        value.extend_from_slice(sessions);
+        if is_small {
+            self.open.set(slot, &self.value);
+        }
         if due < timer { self.deadlines.set(&self.open, slot, due) } else { Ok(()) }
     }
 
@@ -180,12 +201,8 @@ impl Stateful for Merging {
         let Sessions { keys, gap_ms, time, .. } = self.spec;
         let times = self.wall.times(times(&batch.columns()[time])?);
         let owners = Keys::of(&batch, keys, &self.ctx)?.slots(&mut self.open)?;
-        let numbers = Int64Array::from_iter_values(times.iter().map(|time| time.div_euclid(gap_ms)));
-        let buckets = [numbers, owners.iter().map(|slot| i64::from(*slot)).collect::<Vec<_>>().into()];
-        // A bucket that is listed twice is merged like any sessions that touch.
-        let (firsts, slots) =
-            Encoder::of_keys(&buckets.map(|one| Arc::new(one) as ArrayRef)).distinct(batch.len());
-        let (mut contents, mut buffer) = (vec![Vec::new(); firsts.len()], Vec::new());
+        let (owners, slots) = buckets(&owners, self.open.slots().len(), &times, gap_ms);
+        let (mut contents, mut buffer) = (vec![Vec::new(); owners.len()], Vec::new());
         if let Some(accumulators) = &self.accumulators {
             accumulators.add_to(&mut contents, &slots, &batch, &accumulators.masks(&batch))?;
         } else {
@@ -194,7 +211,6 @@ impl Stateful for Merging {
                 put_bytes(encoder.row(row, &mut buffer), &mut contents[*slot as usize]);
             }
         }
-        let owners = Vec::from_iter(firsts.iter().map(|row| owners[*row as usize]));
         let mut parts = Vec::from_iter(contents.iter().map(|contents| Session {
             start: i64::MAX,
             end: i64::MIN,
@@ -252,5 +268,16 @@ impl Stateful for Merging {
         self.parked.freeze()?;
         self.deadlines.freeze()?;
         self.clock.freeze()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn rows_share_a_bucket_however_many_others_come_between() {
+        let times =
+            Vec::from_iter((-5000..5000).map(|at| at * 10).chain((-5000..5000).map(|at| at * 10 + 9)));
+        let (owners, of_rows) = super::buckets(&vec![0; times.len()], 1, &times, 10);
+        assert!(owners.len() == 10_000 && of_rows[..10_000] == of_rows[10_000..]);
     }
 }
