@@ -203,6 +203,7 @@ impl Interval {
             if unneeded.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
                 continue;
             }
+            own.flat.look_ahead(slot);
             item.clear();
             if is_outer {
                 item.extend_from_slice(&matches[row].to_le_bytes());
@@ -264,6 +265,7 @@ impl Interval {
         if of_keys.load_due(&mut own.flat, watermark)? {
             let mut kept = Vec::new();
             for slot in own.flat.slots() {
+                own.flat.look_ahead(slot);
                 let (_, key, value) = own.flat.get(slot);
                 kept.clear();
                 for entry in entries(value) {

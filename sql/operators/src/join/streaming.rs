@@ -274,7 +274,8 @@ impl Joining {
         let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
         let reach = if self.searches[1 - side].is_some() { Reach::Searched } else { Reach::All };
         let mut nearby = self.interval.as_ref().map_or(Ok(None), |interval| interval.nearby(side, &batch))?;
-        for (slot, Found { mut at_hand, pages }) in probed {
+        for (slot, Found { mut at_hand, pages }) in probed.into_iter().filter(|(_, found)| !found.is_empty())
+        {
             let (start, first) = (partners.rows(), later.len() as u32);
             let log =
                 at_hand[0].take_if(|at| reach == Reach::Searched && other.is_large_log(*at, SMALL_LOG_BYTES));

@@ -7,6 +7,7 @@ mod bundle;
 #[cfg(test)]
 mod tests;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Bound, ControlFlow, RangeInclusive};
 
@@ -150,7 +151,12 @@ impl TimeLog {
     #[inline]
     pub fn push(&mut self, group: u16, time: i64, write: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
         let memory = &mut self.lanes[usize::from(group)].memory;
-        let chunk = memory.entry((time, OPEN)).or_insert_with(|| {
+        // Most items are of the latest time, which needs no search.
+        let entry = match memory.last_entry().filter(|last| *last.key() == (time, OPEN)) {
+            Some(last) => Entry::Occupied(last),
+            None => memory.entry((time, OPEN)),
+        };
+        let chunk = entry.or_insert_with(|| {
             let first = &mut self.first[usize::from(group)];
             *first = earlier(*first, Some(time));
             self.memory_bytes += OVERHEAD_BYTES;

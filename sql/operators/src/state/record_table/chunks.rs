@@ -34,6 +34,20 @@ impl<T> Chunks<T> {
         self.chunks.get(at >> SHIFT)?.get(at % CHUNK)
     }
 
+    #[inline]
+    pub fn swap(&mut self, from: usize, to: usize) {
+        match self.chunks.get_disjoint_mut([from >> SHIFT, to >> SHIFT]) {
+            Ok([one, other]) => std::mem::swap(&mut one[from % CHUNK], &mut other[to % CHUNK]),
+            Err(_) => self.chunks[to >> SHIFT].swap(from % CHUNK, to % CHUNK),
+        }
+    }
+
+    pub fn truncate(&mut self, len: usize) {
+        self.chunks.truncate(len.div_ceil(CHUNK));
+        self.chunks.get_mut(len >> SHIFT).into_iter().for_each(|last| last.truncate(len % CHUNK));
+        self.len = self.len.min(len);
+    }
+
     /// Takes all items, and frees each chunk after its last one.
     pub fn drain(&mut self) -> impl Iterator<Item = T> + use<T> {
         std::mem::take(self).chunks.into_iter().flatten()

@@ -3,6 +3,7 @@
 use std::hash::BuildHasher;
 
 use flott_dataflow::snapshot::{StateBackend, TableId};
+use flott_dataflow::state::prefetch;
 use flott_schema::Result;
 
 use super::entry::Entry;
@@ -100,17 +101,17 @@ impl RecordTable {
 
     /// Drops expired entries too. The backend's rows of those have expired no later.
     pub(super) fn retain(&mut self, keep: impl Fn(&Entry) -> bool) {
-        let mut times = self.stamps.as_mut().map(|stamps| stamps.written.drain());
-        for entry in self.entries.drain() {
-            let written_ms = times.as_mut().and_then(Iterator::next);
-            match (&mut self.stamps, written_ms) {
-                _ if !keep(&entry) => continue,
-                (Some(stamps), Some(written_ms)) if written_ms <= stamps.horizon_ms() => continue,
-                (Some(stamps), Some(written_ms)) => stamps.written.push(written_ms),
-                _ => {}
+        let mut kept = 0;
+        for at in 0..self.entries.len() {
+            self.entries.get(at + 2 * AHEAD).into_iter().for_each(prefetch);
+            if keep(&self.entries[at]) && !self.has_expired(at) {
+                self.entries.swap(at, kept);
+                self.stamps.iter_mut().for_each(|stamps| stamps.written.swap(at, kept));
+                kept += 1;
             }
-            self.entries.push(entry);
         }
+        self.entries.truncate(kept);
+        self.stamps.iter_mut().for_each(|stamps| stamps.written.truncate(kept));
         self.index.clear(self.entries.len());
         (self.heap_bytes, self.dirty) = (0, None);
         for start in (0..self.entries.len()).step_by(HASHED_AT_ONCE) {

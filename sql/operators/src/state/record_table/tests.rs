@@ -53,12 +53,16 @@ fn follow_a_map(kind: MemoryKind, lifetimes: &[Option<i64>], mut seed: u64) {
                 let is_live = |row: &&(Vec<u8>, i64)| ttl_ms.is_none_or(|ttl_ms| row.1 + ttl_ms > now_ms);
                 assert_eq!(table.get(slot).2, model.get(&key).filter(is_live).map_or(&[][..], |row| &row.0));
                 if random(3) > 0 {
-                    *table.value_mut(slot) = vec![
+                    let value = vec![
                         random(256) as u8;
                         [random(12), random(60), random(400)][random(8).saturating_sub(5) as usize]
                             as usize
                     ];
-                    model.insert(key, (table.get(slot).2.to_vec(), now_ms));
+                    match random(2) {
+                        0 => table.set(slot, &value),
+                        _ => table.value_mut(slot).clone_from(&value),
+                    }
+                    model.insert(key, (value, now_ms));
                 }
             }
             if batch % 3 == 0 {
