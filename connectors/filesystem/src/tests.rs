@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, Decimal128Array, Float64Array, Int64Array, RecordBatch, StringArray};
 use arrow_cast::cast;
 use arrow_schema::{DataType, TimeUnit};
@@ -355,6 +357,54 @@ fn footers_and_samples_tell_the_size() {
     assert_eq!(statistics(&declared(&folder.path().join("text"), "parquet", &columns)), None);
 }
 
+fn of_lines(path: &Path, format: &str, columns: &[Column; 2]) -> Decoding {
+    let table = declared(path, format, columns);
+    let options = flott_connector_base::options::Options::of(&table);
+    let format =
+        Format::new(&Declared::new(&table, &options, "format", &[format], &[0, 1]).unwrap()).unwrap();
+    Decoding::new(Kind::Lines(format.into()))
+}
+
+#[test]
+fn each_line_comes_once_and_knows_its_place_across_blocks_splits_and_restores() {
+    let (folder, random) = (tempfile::tempdir().unwrap(), &mut Random(7));
+    let (path, columns) =
+        (folder.path().join("a"), ["line", "byte"].map(|name| Column::new(name, Type::BigInt)));
+    for format in ["csv", "json"] {
+        let (mut text, mut expected, mut found) = (String::new(), Vec::new(), Vec::new());
+        for line in 1..60_000 {
+            let byte = text.len();
+            if random.below(900) > 0 {
+                expected.push(line);
+                text += &if format == "csv" {
+                    format!("{line},{byte}")
+                } else {
+                    format!(r#"{{"line":{line},"byte":{byte}}}"#)
+                };
+            }
+            text += ["\n", "\r\n"][random.below(2)];
+        }
+        std::fs::write(&path, &text).unwrap();
+        let line_start = text[..200_000].rfind('\n').unwrap() + 1;
+        for ends in [0, line_start, line_start + 1, 210_000, text.len()].windows(2) {
+            let mut rest = Some(FileSplit { start: ends[0] as u64, end: ends[1] as u64, ..whole(&path) });
+            while let Some(split) = rest {
+                let batches;
+                (batches, rest) = read(&of_lines(&path, format, &columns), &columns, split, 1);
+                let Some(batch) = batches.first() else { continue };
+                let values = |at: usize| batch.columns()[at].as_primitive::<Int64Type>().values();
+                found.extend_from_slice(values(0));
+                let unit = usize::from(ends[0] > 0);
+                for (row, value) in values(unit).iter().enumerate() {
+                    let place = flott_dataflow::origins::of(row, batch.len()).unwrap();
+                    assert!(place.ends_with(&format!("{} {value}", columns[unit].name)), "{place} {value}");
+                }
+            }
+        }
+        assert!(found == expected, "{format}");
+    }
+}
+
 #[test]
 fn the_pieces_of_a_csv_file_have_its_records() {
     let (folder, random) = (tempfile::tempdir().unwrap(), &mut Random(6));
@@ -363,10 +413,7 @@ fn the_pieces_of_a_csv_file_have_its_records() {
     let notes = ["a", "\"1,b\r\n2,\"\"c\"\"\n\"", "5\" nail", "\"\"", ""];
     let records = (0..2000).map(|id| format!("{},{id}\r\n", notes[random.below(notes.len())]));
     std::fs::write(&path, format!("\u{feff}\"note\",id\r\n{}", String::from_iter(records))).unwrap();
-    let table = declared(&path, "csv", &columns);
-    let options = flott_connector_base::options::Options::of(&table);
-    let format = Format::new(&Declared::new(&table, &options, "format", &["csv"], &[0, 1]).unwrap()).unwrap();
-    let decoding = Decoding::new(Kind::Lines(format.into()));
+    let decoding = of_lines(&path, "csv", &columns);
     let (mut rest, mut pieces) = (Some(whole(&path)), Vec::new());
     while let Some(mut split) = rest {
         rest = cut(&decoding, &mut split, 500);

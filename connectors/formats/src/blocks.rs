@@ -31,8 +31,8 @@ impl Blocks {
     #[inline]
     pub fn decode(&mut self, decoder: &mut Decoder, block: &[u8], max: usize, rows: &mut Rows) -> &[u32] {
         self.ends.clear();
-        if self.paused > 0 {
-            self.paused -= 1;
+        if self.paused > 0 || max < LINES_MIN {
+            self.paused = self.paused.saturating_sub(1);
             return &[];
         }
         let (block, max) = (&block[..block.len().min(BLOCK_BYTES)], max.min(self.lines_max.max(LINES_MIN)));

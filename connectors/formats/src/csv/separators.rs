@@ -50,6 +50,25 @@ pub struct Separators {
 impl Separators {
     /// Reads about `lines_max` lines. Stops before a line with a quote that does not enclose a whole field.
     pub fn scan(&mut self, block: &[u8], delimiter: u8, quote: Option<u8>, lines_max: usize) {
+        #[cfg(target_arch = "x86_64")]
+        if is_x86_feature_detected!("avx2")
+            && is_x86_feature_detected!("bmi1")
+            && is_x86_feature_detected!("popcnt")
+        {
+            // SAFETY: the processor has the features.
+            return unsafe { self.scan_with_avx2(block, delimiter, quote, lines_max) };
+        }
+        self.scan_portably(block, delimiter, quote, lines_max)
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    #[target_feature(enable = "avx2,bmi1,popcnt")]
+    fn scan_with_avx2(&mut self, block: &[u8], delimiter: u8, quote: Option<u8>, lines_max: usize) {
+        self.scan_portably(block, delimiter, quote, lines_max)
+    }
+
+    #[inline(always)]
+    fn scan_portably(&mut self, block: &[u8], delimiter: u8, quote: Option<u8>, lines_max: usize) {
         (self.fields.len, self.lines.len, self.has_quotes) = (1, 1, false);
         // The masks of the chunk before. Only their last bits count.
         let (mut last_ends, mut last_quoted, mut last_closing, mut last_returns) = (u64::MAX, 0, 0, 0);

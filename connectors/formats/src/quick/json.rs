@@ -202,20 +202,11 @@ impl Walk<'_> {
         let first = *bytes.get(at).ok_or(Unusual)?;
         if first == b'"' {
             let end = find(bytes, at + 1, b'"', b'\\');
-            let may_change = || {
-                is_literal(&column.ty)
-                    || self.text.get(at + 1..end).is_none_or(|text| loses_digits(text, &column.ty))
-            };
-            if self.json.is_strict && may_change() {
-                return Err(Unusual);
-            }
-            if bytes.get(end) == Some(&b'"') && self.scalars.push(self.text, at + 1, end, column).is_some() {
+            if matches!(column.ty, Type::String) && bytes.get(end) == Some(&b'"') {
+                column.text(self.text.get(at + 1..end).ok_or(Unusual)?);
                 return Ok(Some(end + 1));
-            } else if let Type::String = column.ty {
-                let end = unescape(self.text, at + 1, self.scratch).ok_or(Unusual)?;
-                column.text(self.scratch);
-                return Ok(Some(end));
             }
+            return self.other_string(at + 1, end, column).map(Some).ok_or(Unusual);
         } else if let (b'{' | b'[', Some(inner)) = (first, found.inner) {
             match (first, &column.ty) {
                 (b'{', Type::Row(_)) if !column.ty.is_variant() => {
@@ -231,12 +222,7 @@ impl Walk<'_> {
             && !matches!(bytes.get(number.end), Some(b'e' | b'E'))
         {
             // What else may follow is no step.
-            let is_rounded = matches!(column.ty, Type::Float | Type::Double | Type::Decimal(..));
-            if number.push(column).is_some()
-                || is_rounded
-                    && !(self.json.is_strict && loses_digits(&self.text[at..number.end], &column.ty))
-                    && parse(&self.text[at..number.end], column).is_some()
-            {
+            if number.push(column).is_some() || self.rounded(at, number.end, column) {
                 return Ok(Some(number.end));
             }
         } else if let Type::Boolean = column.ty
@@ -247,6 +233,26 @@ impl Walk<'_> {
             return Ok(Some(at + 5 - value));
         }
         Err(Unusual)
+    }
+
+    /// Reads a string that has an escape at `end`, or is of another type. Inlined, it would take the registers of the usual cases.
+    #[inline(never)]
+    fn other_string(&mut self, at: usize, end: usize, column: &mut Builder) -> Option<usize> {
+        if let Type::String = column.ty {
+            return unescape(self.text, at, self.scratch).inspect(|_| column.text(self.scratch));
+        }
+        let may_change = self.json.is_strict
+            && (is_literal(&column.ty) || loses_digits(self.text.get(at..end)?, &column.ty));
+        (!may_change && self.text.as_bytes().get(end) == Some(&b'"')).then_some(())?;
+        self.scalars.push(self.text, at, end, column).map(|()| end + 1)
+    }
+
+    /// Appends a number that its type rounds, or returns false.
+    #[inline(never)]
+    fn rounded(&mut self, at: usize, end: usize, column: &mut Builder) -> bool {
+        matches!(column.ty, Type::Float | Type::Double | Type::Decimal(..))
+            && !(self.json.is_strict && loses_digits(&self.text[at..end], &column.ty))
+            && parse(&self.text[at..end], column).is_some()
     }
 
     /// Reads an array, or a map with strings as keys. All its items have one shape.
@@ -300,7 +306,10 @@ impl Walk<'_> {
         let (bytes, at) = (self.text.as_bytes(), found.at);
         match *bytes.get(at)? {
             b'"' => {
-                let end = find(bytes, at + 1, b'"', b'\\');
+                let mut end = find(bytes, at + 1, b'"', b'\\');
+                while let [b'\\', b'"' | b'\\' | b'/' | b'n' | b't' | b'r', ..] = bytes[end..] {
+                    end = find(bytes, end + 2, b'"', b'\\');
+                }
                 if bytes.get(end) == Some(&b'"') {
                     return Some(end + 1);
                 }

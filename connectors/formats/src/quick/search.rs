@@ -12,7 +12,7 @@ pub fn window(bytes: &[u8], at: usize) -> u128 {
     }
 }
 
-#[inline]
+#[cold]
 fn last_window(bytes: &[u8], at: usize) -> u128 {
     match bytes.last_chunk() {
         _ if at >= bytes.len() => 0,

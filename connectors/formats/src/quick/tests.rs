@@ -112,9 +112,7 @@ fn change() -> impl Strategy<Value = String> {
 
 /// Two schemas: one makes the numbers of some columns times, and the text of others binary decimals.
 fn with_schema() -> impl Strategy<Value = String> {
-    let kinds = r#"{"field":"m","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},
-        {"field":"t","name":"io.debezium.time.MicroTimestamp"},{"field":"z","name":"io.debezium.time.IsoTimestamp"},
-        {"field":"r","fields":[{"field":"i","name":"io.debezium.time.Date"}]}"#;
+    let kinds = r#"{"field":"m","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},{"field":"t","name":"io.debezium.time.MicroTimestamp"},{"field":"z","name":"io.debezium.time.IsoTimestamp"},{"field":"r","fields":[{"field":"i","name":"io.debezium.time.Date"}]}"#;
     let decimal = select(&[r#""m":"1234","t":1700000000123456,"#, r#""m":"BNI=","#, r#""m":1234,"#, ""][..]);
     (change(), decimal, 0..8).prop_map(move |(change, decimal, form)| {
         let change = change.replacen(r#""after":{""#, &format!(r#""after":{{{decimal}""#), 1);
@@ -172,9 +170,10 @@ fn decoded(table: &Table, unread: u16, records: &[String], way: Way) -> Vec<Stri
         let mut records = records.iter();
         loop {
             if let Way::Blocks(end) = way {
-                let block = records.as_slice().join(end) + end + &"x".repeat(64);
+                let lines = records.clone().take_while(|record| !record.contains('\n'));
+                let block = String::from_iter(lines.flat_map(|line| [line, end])) + &"x".repeat(64);
                 let mut start = 0;
-                for next in blocks.decode(&mut decoder, block.as_bytes(), records.len(), &mut rows) {
+                for next in blocks.decode(&mut decoder, block.as_bytes(), 100, &mut rows) {
                     start += records.next().unwrap().len() + end.len();
                     assert_eq!(*next as usize, start);
                 }
@@ -208,10 +207,9 @@ fn decoded(table: &Table, unread: u16, records: &[String], way: Way) -> Vec<Stri
 fn compare(table: Table, unread: [u16; 2], is_lenient: bool, records: &[String]) {
     let option = format!("{}.ignore-parse-errors", table.0.options["format"]);
     let (table, unread) = (table.set(&option, &is_lenient.to_string()), unread[0] & unread[1]);
-    let records = Vec::from_iter(records.iter().map(|record| record.replace('\n', " ")));
-    let expected = decoded(&table, unread, &records, Way::General);
+    let expected = decoded(&table, unread, records, Way::General);
     for way in [Way::Quick, Way::Blocks("\n"), Way::Blocks("\r\n")] {
-        assert_eq!(decoded(&table, unread, &records, way), expected);
+        assert_eq!(decoded(&table, unread, records, way), expected);
     }
 }
 
