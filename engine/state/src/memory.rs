@@ -12,7 +12,7 @@ use flott_schema::sync::lock;
 
 /// Shares of the memory: one each for the cache and the write buffers, the rest for tables.
 const PARTS: usize = 8;
-/// The write buffers' shares if state is mostly written: larger files are compacted less often.
+/// The write buffers' shares if state is mostly written, until the tables need them: larger files are compacted less often.
 const WRITE_HEAVY_PARTS: usize = 3;
 /// Without keyed state, these shares are left to what the allocator rounds up and keeps of freed buffers.
 const SLACK_PARTS: usize = 2;
@@ -30,12 +30,14 @@ struct Division {
     /// Operators with keyed state.
     operators: usize,
     is_write_heavy: bool,
+    /// Whether an operator has outgrown the pool.
+    is_short: bool,
 }
 
 impl Division {
     /// The write buffer of one operator.
     fn waiting_bytes(self) -> usize {
-        let parts = if self.is_write_heavy { WRITE_HEAVY_PARTS } else { 1 };
+        let parts = if self.is_write_heavy && !self.is_short { WRITE_HEAVY_PARTS } else { 1 };
         let share =
             if self.bytes == 0 { usize::MAX } else { self.bytes / PARTS * parts / self.operators.max(1) };
         share.min(self.buffer_bytes_max)
@@ -114,7 +116,15 @@ impl OperatorMemory {
     }
 
     pub(crate) fn hold(&self, bytes: usize) -> usize {
-        if self.reports { self.lease.hold(bytes) } else { self.share() }
+        if !self.reports {
+            return self.share();
+        }
+        let allowed = self.lease.hold(bytes);
+        if bytes <= allowed || lock(&self.all.division).is_short {
+            return allowed;
+        }
+        self.all.change(|division| division.is_short = true);
+        self.lease.hold(bytes)
     }
 }
 
@@ -142,6 +152,15 @@ mod tests {
         assert_eq!(memory.waiting_bytes(1_000), 1_000);
         operators.clear();
         assert_eq!(memory.pool.lease().hold(0), 60 << 20);
+    }
+
+    #[test]
+    fn write_buffers_yield_to_tables_that_outgrow_the_pool() {
+        let memory = StateMemory::new(80 << 20, 64 << 20);
+        let operator = memory.add_operator(true);
+        let parts =
+            [40, 41, 0].map(|held| (operator.hold(held << 20) >> 20, memory.waiting_bytes(usize::MAX) >> 20));
+        assert_eq!(parts, [(40, 30), (60, 10), (60, 10)]);
     }
 
     #[test]

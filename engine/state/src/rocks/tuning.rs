@@ -71,6 +71,12 @@ const DEFERRED: Merging = Merging {
 const EAGER: Merging =
     Merging { runs: 8, width_min: 4, stop_style: "TotalSize", size_ratio: 0, amplification_percent: 200 };
 
+/// The suffix of a part begins with a 64-bit count of writes, whose top bytes are zero. The prefixes of other keys could
+/// double the size of the filters. Files that have those too remain valid.
+fn may_be_part(key: &[u8]) -> bool {
+    matches!(key.split_last_chunk::<{ ScanRange::PART_BYTES }>(), Some(([_, ..], [0, 0, ..])))
+}
+
 /// Settings of the databases of an executor.
 pub(crate) struct Tuning {
     options: Options,
@@ -150,7 +156,7 @@ impl Tuning {
         write_heavy.set_prefix_extractor(SliceTransform::create(
             "flott.parts-1",
             |key| &key[..key.len().saturating_sub(ScanRange::PART_BYTES)],
-            Some(|key| key.len() > ScanRange::PART_BYTES),
+            Some(may_be_part),
         ));
         // A negative level makes LZ4 skip faster over data without matches.
         write_heavy.set_compression_options(-14, -32, 0, 0);

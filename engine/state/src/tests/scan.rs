@@ -162,11 +162,12 @@ fn the_parts_of_a_value_are_found_without_reading_other_files() {
     let folder = tempfile::tempdir().unwrap();
     let tuning = Tuning::new(&crate::options::StateOptions::new(folder.path()));
     let database = Database::open(folder.path(), tuning.options_for(true)).unwrap();
-    // Each key has two parts, and each file several filter partitions.
+    // Each key has two parts, and each file several filter partitions. Rows that are no parts lie between them.
     for file in 0..FILES {
-        let mut keys = (0..KEYS)
-            .filter(|key| key % 5 == file % 5)
-            .map(|key| [&key.to_be_bytes()[..], &[file as u8; ScanRange::PART_BYTES]].concat());
+        let mut keys = (0..KEYS).filter(|key| key % 5 == file % 5).flat_map(|key| {
+            let part = [&(2 * key).to_be_bytes()[..], &(file as u64).to_be_bytes(), &[0, 0]].concat();
+            [part, [&(2 * key + 1).to_be_bytes()[..], &[1; ScanRange::PART_BYTES]].concat()]
+        });
         database
             .write(|row| {
                 keys.try_for_each(|key| {
@@ -185,17 +186,18 @@ fn the_parts_of_a_value_are_found_without_reading_other_files() {
         rows
     };
     set_perf_stats(PerfStatsLevel::EnableCount);
-    (0..KEYS).for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &key.to_be_bytes())), 2, "{key}"));
+    (0..KEYS).for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &(2 * key).to_be_bytes())), 2, "{key}"));
     assert!(PerfContext::default().metric(PerfMetric::BloomSstMissCount) > u64::from(KEYS * (FILES - 3)));
     // Other scans must not consult the filters.
     assert_eq!(
         count(ScanRange { from: vec![0; 12], ..ScanRange::all(KeyGroupRange { start: 0, end: 1 }) }),
-        2 * KEYS
+        3 * KEYS
     );
     // As after a rescale, and with the files merged.
     database.keep(KeyGroupRange { start: 0, end: 1 }).unwrap();
     for _ in 0..2 {
-        (0..KEYS).for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &key.to_be_bytes())), 2, "{key}"));
+        (0..KEYS)
+            .for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &(2 * key).to_be_bytes())), 2, "{key}"));
         database.compact();
     }
 }
