@@ -5,5 +5,7 @@ pub(super) mod document;
 mod filter;
 mod path;
 pub(super) mod query;
+mod scalars;
+mod skeletons;
 mod spelling;
 pub(super) mod variant;

@@ -7,6 +7,18 @@ use proptest::test_runner::RngSeed;
 
 use super::*;
 
+/// JSON with a `?` for each scalar.
+fn json_skeletons() -> impl Strategy<Value = String> {
+    Just("?".to_owned()).prop_recursive(3, 16, 4, |inner| {
+        let member = (r#""(a|b|\\u0061|a_name_beyond_sixteen_byte[sx])" ?: ?"#, inner.clone())
+            .prop_map(|(name, value)| name + &value);
+        prop_oneof![
+            vec(inner, 0..4).prop_map(|items| format!("[{}]", items.join(","))),
+            vec(member, 0..4).prop_map(|members| format!("{{{}}}", members.join(","))),
+        ]
+    })
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 48,
@@ -91,6 +103,32 @@ proptest! {
             }
             prop_assert_eq!(parse_timestamp(&written(&|out| write_timestamp(ms, 3, 'T', out)), 3), Some(ms));
         }
+    }
+
+    /// A path that is no constant is followed in the parsed document.
+    #[test]
+    fn documents_with_one_skeleton_give_what_the_parser_does(
+        skeletons in vec(json_skeletons(), 1..20),
+        rows in vec((0..20usize, vec(0..60usize, 1..9)), 150),
+    ) {
+        let valid = ["1", "-0.50", "12345678901e+2", "null", "true", r#""""#, r#""größer, \"b\":""#, r#""a long plain text}""#];
+        let others = ["01", "1.", "nul", "", " 1", "1 ", "1,2", "[]", r#"{"a":3}"#, r#""\x""#, "\"", r#""a":1"#];
+        let document = |(skeleton, picks): &(usize, Vec<usize>)| {
+            let scalar = |at: &usize| *others.get(*at).filter(|_| picks.len() > 6).unwrap_or(&valid[at % valid.len()]);
+            let mut scalars = picks.iter().cycle().map(scalar);
+            let parts = skeletons[skeleton % skeletons.len()].split('?').map(String::from);
+            parts.reduce(|text, part| text + scalars.next().unwrap() + &part).unwrap() + ["", " ", "}"][picks[0].saturating_sub(57)]
+        };
+        let texts = Vec::from_iter(rows.iter().map(document));
+        // A thread keeps its skeletons, and those of earlier cases would leave no room.
+        let compared = std::thread::spawn(|| {
+            let table = Table::of_texts(texts);
+            for path in ["$", "$.a", "$.b.a", "$[0]", "$[-1].a", "lax $.a[1]", "$.a_name_beyond_sixteen_bytes"] {
+                let parsed = table.values(&format!("JSON_VALUE(s, '{path}' || LEFT(s, 0))"));
+                assert_eq!(table.values(&format!("JSON_VALUE(s, '{path}')")), parsed, "{path}");
+            }
+        });
+        prop_assert!(compared.join().is_ok());
     }
 
     #[test]

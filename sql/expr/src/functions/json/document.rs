@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::cmp::Ordering;
-use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use arrow_array::cast::AsArray;
@@ -28,14 +27,7 @@ pub(super) struct Value<'a> {
     text: &'a str,
     nodes: &'a [Node],
     at: u32,
-    escapes: Escapes,
-}
-
-/// Which strings of a document may have an escape.
-#[derive(Clone, Copy, Default)]
-struct Escapes {
-    in_keys: bool,
-    in_values: bool,
+    has_escaped_keys: bool,
 }
 
 impl<'a> Value<'a> {
@@ -46,15 +38,22 @@ impl<'a> Value<'a> {
         &self.text[node.start as usize..node.end as usize]
     }
 
-    /// Where the text has a scalar, without the quotes of a string. `None` if it has to be unescaped.
-    #[inline(always)]
-    pub fn plain_range(self) -> Option<Range<usize>> {
-        let (node, quotes) = (self.nodes[self.at as usize], usize::from(self.kind() == b'"'));
-        let range = node.start as usize + quotes..node.end as usize - quotes;
-        (!self.escapes.in_values
-            || plain_ascii_end(self.text.as_bytes(), range.start) >= range.end
-            || !self.text.as_bytes()[range.clone()].contains(&b'\\'))
-        .then_some(range)
+    #[inline]
+    pub fn span(self) -> [u32; 2] {
+        let node = self.nodes[self.at as usize];
+        [node.start, node.end]
+    }
+
+    /// The scalars in it that are no keys, at any depth.
+    pub fn scalars(self) -> impl Iterator<Item = Value<'a>> {
+        let all = (self.at..self.nodes[self.at as usize].next).map(move |at| self.at(at));
+        all.filter(|value| value.is_scalar() && !value.rest().starts_with(b":"))
+    }
+
+    /// The text after it and its white space.
+    #[inline]
+    fn rest(self) -> &'a [u8] {
+        self.text.as_bytes()[self.nodes[self.at as usize].end as usize..].trim_ascii_start()
     }
 
     /// The first byte, which tells the kind.
@@ -70,7 +69,7 @@ impl<'a> Value<'a> {
     /// Whether more than white space follows.
     #[inline]
     pub fn is_followed(self) -> bool {
-        !self.text.as_bytes()[self.nodes[self.at as usize].end as usize..].trim_ascii_start().is_empty()
+        !self.rest().is_empty()
     }
 
     /// The content of a string.
@@ -102,7 +101,7 @@ impl<'a> Value<'a> {
         while at < end {
             let [key, value] = *self.nodes[at as usize..].first_chunk()?;
             let written = || &self.text.as_bytes()[key.start as usize + 1..key.end as usize - 1];
-            let is_same = match self.escapes.in_keys {
+            let is_same = match self.has_escaped_keys {
                 true => Value { at, ..self }.string() == name,
                 false => {
                     (key.end - key.start) as usize == name.len() + 2
@@ -166,22 +165,31 @@ pub(super) fn unquote(raw: &str) -> Cow<'_, str> {
 pub(super) struct Index {
     nodes: Vec<Node>,
     /// Of the last document.
-    escapes: Escapes,
+    has_escaped_keys: bool,
 }
 
 impl Index {
     /// The first value of a text. Like Flink, this ignores what follows it.
     pub fn read<'a>(&'a mut self, text: &'a str) -> Option<Value<'a>> {
         self.nodes.clear();
-        self.append(text.as_bytes()).map(|at| Value { text, nodes: &self.nodes, at, escapes: self.escapes })
+        self.append(text.as_bytes()).map(|_| self.first(text))
+    }
+
+    /// What [`Self::read`] has returned for this text.
+    pub fn first<'a>(&'a self, text: &'a str) -> Value<'a> {
+        Value { text, nodes: &self.nodes, at: 0, has_escaped_keys: self.has_escaped_keys }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.nodes.capacity() * size_of::<Node>()
     }
 
     #[inline(never)]
     fn append(&mut self, text: &[u8]) -> Option<u32> {
         // A local vector stays in registers.
         let (root, mut nodes) = (self.nodes.len(), std::mem::take(&mut self.nodes));
-        self.escapes = Escapes::default();
-        let parsed = parse(text, &mut nodes, &mut self.escapes);
+        self.has_escaped_keys = false;
+        let parsed = parse(text, &mut nodes, &mut self.has_escaped_keys);
         nodes.truncate(parsed.map_or(root, |()| usize::MAX));
         self.nodes = nodes;
         parsed.map(|()| root as u32)
@@ -189,7 +197,7 @@ impl Index {
 }
 
 #[inline(always)]
-fn parse(text: &[u8], nodes: &mut Vec<Node>, escapes: &mut Escapes) -> Option<()> {
+fn parse(text: &[u8], nodes: &mut Vec<Node>, has_escaped_keys: &mut bool) -> Option<()> {
     let leaf = |nodes: &mut Vec<Node>, start: usize, end: usize| {
         nodes.push(Node { start: start as u32, end: end as u32, next: nodes.len() as u32 + 1 });
         end
@@ -199,7 +207,7 @@ fn parse(text: &[u8], nodes: &mut Vec<Node>, escapes: &mut Escapes) -> Option<()
     loop {
         if close == b'}' {
             (next(text, &mut at)? == b'"').then_some(())?;
-            at = leaf(nodes, at, string_end(text, at, &mut escapes.in_keys)?);
+            at = leaf(nodes, at, string_end(text, at, has_escaped_keys)?);
             (next(text, &mut at)? == b':').then_some(())?;
             at += 1;
         }
@@ -213,12 +221,7 @@ fn parse(text: &[u8], nodes: &mut Vec<Node>, escapes: &mut Escapes) -> Option<()
                 continue;
             }
         } else {
-            let end = if first == b'"' {
-                string_end(text, at, &mut escapes.in_values)
-            } else {
-                literal_end(text, at)
-            }?;
-            at = leaf(nodes, at, end);
+            at = leaf(nodes, at, scalar_end(text, at)?);
             if depth == 0 {
                 return (first == b'"' || text.get(at).is_none_or(u8::is_ascii_whitespace)).then_some(());
             }
@@ -250,6 +253,11 @@ fn next(text: &[u8], at: &mut usize) -> Option<u8> {
             byte => return Some(byte),
         }
     }
+}
+
+#[inline(always)]
+pub(super) fn scalar_end(text: &[u8], start: usize) -> Option<usize> {
+    if *text.get(start)? == b'"' { string_end(text, start, &mut false) } else { literal_end(text, start) }
 }
 
 #[inline(always)]
@@ -314,7 +322,7 @@ const INVALID: u32 = u32::MAX - 1;
 struct Known {
     /// It also keeps another column from getting the same address.
     column: Option<Weak<dyn Array>>,
-    roots: Vec<(u32, Escapes)>,
+    roots: Vec<(u32, bool)>,
     index: Index,
 }
 
@@ -335,7 +343,7 @@ impl<'a> Documents<'a> {
         if !known.column.as_ref().is_some_and(|last| std::ptr::addr_eq(last.as_ptr(), Arc::as_ptr(column))) {
             known.column = Some(Arc::downgrade(column));
             known.roots.clear();
-            known.roots.resize(column.len(), (UNREAD, Escapes::default()));
+            known.roots.resize(column.len(), (UNREAD, false));
             known.index.nodes.clear();
         }
         Documents { texts: column.as_string_view(), known }
@@ -348,13 +356,13 @@ impl<'a> Documents<'a> {
         let text = self.texts.value(row);
         if roots[row].0 == UNREAD {
             if index.nodes.len() > NODES_MAX {
-                roots.fill((UNREAD, Escapes::default()));
+                roots.fill((UNREAD, false));
                 index.nodes.clear();
             }
-            roots[row] = (index.append(text.as_bytes()).unwrap_or(INVALID), index.escapes);
+            roots[row] = (index.append(text.as_bytes()).unwrap_or(INVALID), index.has_escaped_keys);
         }
-        let (at, escapes) = roots[row];
-        (at != INVALID).then_some(Value { text, nodes: &index.nodes, at, escapes })
+        let (at, has_escaped_keys) = roots[row];
+        (at != INVALID).then_some(Value { text, nodes: &index.nodes, at, has_escaped_keys })
     }
 }
 

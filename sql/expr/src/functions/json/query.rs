@@ -5,13 +5,14 @@
 
 use std::mem::take;
 
-use flott_schema::json::compact;
+use flott_schema::json::{compact, plain_ascii_end};
 use flott_schema::{Error, Result};
 use flott_types::Type;
 use flott_types::text::write_integer;
 
-use super::document::{Documents, Value};
+use super::document::{Documents, Value, unquote};
 use super::path::{Found, Miss, Path};
+use super::scalars::Scalars;
 use super::spelling::{Speller, close, write_number};
 use crate::Expr;
 use crate::functions::collections::string_lists;
@@ -218,19 +219,33 @@ fn exists(call: &Call) -> Output {
     })
 }
 
-/// The usual `JSON_VALUE`, whose results are parts of the documents. `None` if some result is not.
+/// The usual `JSON_VALUE`. Its results are parts of the documents, unless one has an escape.
 fn plain_value(call: &Call) -> Option<Output> {
     let path = call.patterns::<Path>(1).constant.filter(|path| path.is_simple && call.args.len() == 2)?;
-    let (mut documents, mut has_escape) = (Documents::of(&call.columns[0]), false);
-    let parts = call.parts(|row, _| {
-        let root = (!has_escape).then(|| documents.get(row)).flatten().filter(|root| !root.is_followed());
-        let found =
-            root.and_then(|root| path.follow(root)).filter(|found| found.is_scalar() && found.kind() != b'n');
-        let range = found.map(Value::plain_range);
-        has_escape |= range == Some(None);
-        Ok(range.flatten())
+    let (mut scalars, mask, mut has_escape) = (Scalars::of(&call.columns[0], path), call.mask(0), false);
+    let parts = call.parts(|row, text| {
+        let Some(span) = scalars.get(row & mask, text) else { return Ok(None) };
+        let (bytes, [start, end]) = (text.as_bytes(), span.map(|at| at as usize));
+        Ok(match bytes[start] {
+            b'n' => None,
+            b'"' => {
+                has_escape |=
+                    plain_ascii_end(bytes, start + 1) < end - 1 && bytes[start..end].contains(&b'\\');
+                Some(start + 1..end - 1)
+            }
+            _ => Some(start..end),
+        })
     });
-    (!has_escape).then_some(parts)
+    if !has_escape {
+        return Some(parts);
+    }
+    let texts = call.text(0);
+    Some(call.texts(|row, out| {
+        let text = texts(row);
+        let raw = scalars.get(row & mask, text).map(|[start, end]| &text[start as usize..end as usize]);
+        let content = |raw| if str::starts_with(raw, '"') { unquote(raw) } else { raw.into() };
+        Ok(raw.filter(|raw| *raw != "null").map(|raw| out.push_str(&content(raw))))
+    }))
 }
 
 fn value(call: &Call) -> Output {
