@@ -149,9 +149,7 @@ impl Distinct {
 
     /// Drops some values of finished groups. Returns whether there were any.
     pub fn expire(&mut self, watermark: i64) -> Result<bool> {
-        let is_due = self.deadlines.load_due(&mut self.seen, watermark)?;
-        self.seen.slots().take_while(|_| is_due).for_each(|slot| self.seen.set(slot, &[]));
-        Ok(is_due)
+        self.deadlines.delete_due(&mut self.seen, watermark)
     }
 
     pub fn freeze(&mut self) -> Result<()> {

@@ -3,13 +3,20 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+/// Rows that were last touched before these times are evicted.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Floor {
+    pub small: u64,
+    pub large: u64,
+}
+
 #[derive(Default)]
 struct Shared {
     /// Those that hold anything.
     tables: Cell<usize>,
     bytes: Cell<usize>,
     touches: Cell<u64>,
-    floor: Cell<u64>,
+    floor: Cell<Floor>,
 }
 
 /// One table's part of the budget.
@@ -18,7 +25,7 @@ pub struct Budget {
     shared: Rc<Shared>,
     bytes: usize,
     /// The floor that this table has last evicted to.
-    floor: u64,
+    floor: Floor,
     /// How long the table's rows live after they were last written.
     pub(super) ttl_ms: Option<i64>,
 }
@@ -56,16 +63,18 @@ impl Budget {
         self.shared.bytes.get() > limit && self.bytes * self.tables() >= self.shared.bytes.get()
     }
 
-    /// Has the other tables evict the keys last touched before this time, and returns this one's floor.
-    pub(super) fn raise_floor(&mut self, floor: u64) -> u64 {
-        self.shared.floor.update(|old| old.max(floor));
+    /// Has the other tables evict to a floor, and returns this one's floor.
+    pub(super) fn raise_floor(&mut self, floor: Floor) -> Floor {
+        self.shared
+            .floor
+            .update(|old| Floor { small: old.small.max(floor.small), large: old.large.max(floor.large) });
         self.floor = self.shared.floor.get();
         self.floor
     }
 
     /// The floor, if it has risen since the last call.
-    pub(super) fn new_floor(&mut self) -> Option<u64> {
+    pub(super) fn new_floor(&mut self) -> Option<Floor> {
         let floor = self.shared.floor.get();
-        (std::mem::replace(&mut self.floor, floor) < floor).then_some(floor)
+        (std::mem::replace(&mut self.floor, floor) != floor).then_some(floor)
     }
 }

@@ -112,11 +112,22 @@ impl Deadlines {
 
     /// Makes some keys with due timers the table's current batch. Returns `false` if none are due.
     pub fn load_due(&mut self, table: &mut RecordTable, until: i64) -> Result<bool> {
+        if self.probe_due(table, until)? { table.fetch().map(|()| true) } else { Ok(false) }
+    }
+
+    /// Like [`Self::load_due`], but deletes their rows unread.
+    pub fn delete_due(&mut self, table: &mut RecordTable, until: i64) -> Result<bool> {
+        let is_due = self.probe_due(table, until)?;
+        table.slots().take_while(|_| is_due).for_each(|slot| table.delete(slot));
+        Ok(is_due)
+    }
+
+    fn probe_due(&mut self, table: &mut RecordTable, until: i64) -> Result<bool> {
         let Some(group) = self.0.due_group(until) else { return Ok(false) };
         table.begin()?;
         let keys = self.0.take(group, until)?;
         table.probe_all(Vec::from_iter(items(&keys)).into_iter().map(|key| (group, key)));
-        table.fetch().map(|()| true)
+        Ok(true)
     }
 
     /// Removes some due timers, and returns their keys.

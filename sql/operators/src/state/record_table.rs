@@ -1,31 +1,34 @@
 //! A write-back cache from encoded keys to bytes. An empty value is no row.
 //!
 //! A batch calls `begin`, gets a *slot* for each of its keys, and fetches the misses together. Slots are dense
-//! and last until the next `begin`. Eviction is by strict age rather than by the engine's clock, because one
-//! young victim would defeat the key filter's ceiling.
+//! and last until the next `begin`. Short of memory, a table first packs its small rows, and then evicts. Eviction is by age
+//! and size rather than by the engine's clock, whose victims include the newest keys. Those would defeat the key filter's ceiling.
 //!
 //! With a time to live, a key is empty once that time has passed since its last write. The backend drops its row when it
 //! compacts.
 
+mod ages;
 mod chunks;
 mod deletion;
 mod entry;
 mod eviction;
+mod fetch;
 mod key_list;
+mod packed;
+mod snapshot;
 mod stamps;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 use std::hash::BuildHasher;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::rc::Rc;
 
 use hashbrown::DefaultHashBuilder;
 
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::snapshot::{ScanRange, StateBackend, TableId};
-use flott_dataflow::state::paging::Lookups;
 use flott_dataflow::state::prefetch;
 use flott_schema::{Error, Result};
 
@@ -37,6 +40,7 @@ use crate::row::short::same;
 use chunks::Chunks;
 use entry::Entry;
 pub use key_list::KeyList;
+use packed::Packed;
 pub use stamps::split_stamp;
 use stamps::{NEVER, Stamps, restamp, rewrite_rows};
 use writer::Writer;
@@ -83,6 +87,7 @@ impl Counted {
 #[derive(Default)]
 pub struct RecordTable {
     entries: Chunks<Entry>,
+    packed: Packed,
     stamps: Option<Stamps>,
     /// Includes every dirty entry, unless there are too many.
     dirty: Option<Vec<u32>>,
@@ -192,7 +197,10 @@ impl RecordTable {
     /// Memory in use at the last `begin`.
     pub fn bytes(&self) -> usize {
         let entry_bytes = size_of::<Entry>() + if self.stamps.is_some() { size_of::<i64>() } else { 0 };
-        self.heap_bytes + self.entries.len() * entry_bytes + self.index.peak_bytes(self.entries.len())
+        self.heap_bytes
+            + self.entries.len() * entry_bytes
+            + self.index.peak_bytes(self.entries.len())
+            + self.packed.bytes()
     }
 
     /// Ends the previous batch, and evicts what exceeds the budget.
@@ -209,13 +217,16 @@ impl RecordTable {
         self.read_clock();
         if self.stamps.as_mut().is_some_and(Stamps::takes_sweep) {
             self.retain(|_| true);
+            self.compact_packed()?;
+        } else if self.packed.gone_bytes() > self.packed.bytes() / 2 {
+            self.compact_packed()?;
         }
         if let Some((state, table)) = self.backend.clone().filter(|(state, _)| state.can_fetch()) {
             self.fit(&*state, table)?;
         }
         if self.emptied > EMPTY_MIN.max(self.entries.len() / 2) {
             self.emptied = 0;
-            self.retain(|entry| !entry.value().is_empty() || entry.stored > 0);
+            self.retain(Entry::has_row);
         }
         Ok(())
     }
@@ -262,19 +273,6 @@ impl RecordTable {
         self.recount(before, after);
     }
 
-    /// Replaces the value of a slot by what the backend has.
-    fn complete(&mut self, slot: Slot, value: &[u8]) {
-        let replace = |all: &mut Vec<u8>| {
-            all.clear();
-            all.reserve_exact(value.len());
-            all.extend_from_slice(value);
-        };
-        match self.values.get_mut(slot.open as usize) {
-            Some(open) => replace(open),
-            None => self.edit(slot.entry as usize, replace),
-        }
-    }
-
     fn read_clock(&mut self) {
         if let (Some(now_ms), Some((state, _))) =
             (self.stamps.as_mut().map(Stamps::read_clock), &self.backend)
@@ -308,6 +306,8 @@ impl RecordTable {
             }
             if let Some(entry) = hashes.get(at + AHEAD).and_then(|hash| self.index.find(*hash, |_| true)) {
                 prefetch(&self.entries[entry]);
+            } else if let Some(hash) = hashes.get(at + AHEAD).filter(|_| !self.packed.is_empty()) {
+                self.packed.prefetch(*hash);
             }
             look_up(self, hashes[at], group, key)
         };
@@ -335,11 +335,20 @@ impl RecordTable {
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn find(&mut self, hash: u64, key: &[u8]) -> Option<u32> {
-        let at = self.index.find(
+        let found = self.index.find(
             hash,
             #[inline(always)]
             |at| same(self.entries[at].key(), key),
-        )?;
+        );
+        match found {
+            Some(at) => Some(self.slot_of(at)),
+            None if self.packed.is_empty() => None,
+            None => self.unpack(hash, key),
+        }
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn slot_of(&mut self, at: usize) -> u32 {
         let entry = &mut self.entries[at];
         if entry.touched < self.first_touch {
             entry.touched = self.first_touch + self.slots.len() as u64;
@@ -350,78 +359,29 @@ impl RecordTable {
                 self.edit(at, Vec::clear);
             }
         }
-        Some((self.entries[at].touched - self.first_touch) as u32)
+        (self.entries[at].touched - self.first_touch) as u32
     }
 
     fn insert(&mut self, hash: u64, group: u16, key: &[u8]) -> u32 {
         let (at, slot) = (self.entries.len() as u32, self.slots.len() as u32);
         let entry =
             Entry::new(group, key, self.first_touch + u64::from(slot), !self.filter.may_have(hash, key));
-        (self.heap_bytes, self.emptied) = (self.heap_bytes + entry.heap_bytes(), self.emptied + 1);
-        self.entries.push(entry);
-        self.stamps.iter_mut().for_each(|stamps| stamps.written.push(NEVER));
-        self.index.push(hash, at as usize);
+        self.add(hash, entry, None);
         self.slots.push(Slot { entry: at, open: CLOSED });
         slot
+    }
+
+    #[inline(always)]
+    fn add(&mut self, hash: u64, entry: Entry, stamp_ms: Option<i64>) {
+        self.recount(Counted { heap_bytes: 0, is_empty: false }, Counted::of(&entry));
+        self.index.push(hash, self.entries.len());
+        self.entries.push(entry);
+        self.stamps.iter_mut().for_each(|stamps| stamps.written.push(stamp_ms.unwrap_or(NEVER)));
     }
 
     /// Whether the backend may have keys that are not in memory.
     pub fn is_partial(&self) -> bool {
         !self.filter.is_empty()
-    }
-
-    /// Completes the values of all slots from the backend.
-    pub fn fetch(&mut self) -> Result<()> {
-        if self.filter.is_empty() {
-            return Ok(());
-        }
-        let Some((state, table)) = self.backend.clone() else { return Ok(()) };
-        let mut missing = Vec::new();
-        for number in std::mem::replace(&mut self.fetched, self.slots.len())..self.slots.len() {
-            let slot = self.slots[number];
-            let (at, entry) = (slot.entry as usize, &mut self.entries[slot.entry as usize]);
-            if std::mem::replace(&mut entry.is_complete, true) {
-                continue;
-            } else if !self.writer.is_log {
-                missing.push(slot);
-                continue;
-            }
-            let mut all = Vec::new();
-            state
-                .scan(table, &ScanRange::of_parts(entry.group, entry.key()), None, &mut |_, _, part| {
-                    all.extend_from_slice(live(&mut self.stamps, at, part)?);
-                    Ok(if all.len() > VALUE_BYTES_MAX {
-                        ControlFlow::Break(())
-                    } else {
-                        ControlFlow::Continue(())
-                    })
-                })?
-                .map_or(Ok(()), |_| Err(too_large()))?;
-            let written = std::mem::replace(&mut entry.stored, all.len() as u32) as usize;
-            all.extend_from_slice(&self.get(number as u32).2[written..]);
-            self.complete(slot, &all);
-        }
-        if missing.is_empty() {
-            return Ok(());
-        }
-        // In the backend's order, keys that share a block read it once.
-        let entry = |slot: &Slot| &self.entries[slot.entry as usize];
-        missing.sort_unstable_by_key(|slot| (entry(slot).group, entry(slot).key()));
-        let mut lookups = Lookups::default();
-        for entry in missing.iter().map(entry) {
-            lookups.push(entry.group, |bytes| {
-                bytes.extend_from_slice(entry.key());
-                bytes.extend_from_slice(&entry.group.to_be_bytes());
-                Ok(())
-            })?;
-        }
-        lookups.fetch(&*state, table, |position, value| {
-            let slot = missing[position];
-            let value = live(&mut self.stamps, slot.entry as usize, value)?;
-            self.entries[slot.entry as usize].stored = value.len() as u32;
-            self.complete(slot, value);
-            Ok(())
-        })
     }
 
     /// The slots of this batch.
@@ -451,14 +411,17 @@ impl RecordTable {
 
     /// Empties a value without fetching it, for a caller that replaces all of it.
     pub fn cleared(&mut self, slot: u32) -> &mut Vec<u8> {
-        let entry = &mut self.entries[self.slots[slot as usize].entry as usize];
-        if !std::mem::replace(&mut entry.is_complete, true) {
-            // The backend may have a row, which an empty value must delete.
-            entry.stored = 1;
-        }
+        self.entries[self.slots[slot as usize].entry as usize].skip_fetch();
         let value = self.value_mut(slot);
         value.clear();
         value
+    }
+
+    /// Deletes a row without fetching it.
+    #[inline]
+    pub fn delete(&mut self, slot: u32) {
+        self.entries[self.slots[slot as usize].entry as usize].skip_fetch();
+        self.set(slot, &[]);
     }
 
     /// Replaces a fetched value. It need not be opened for that.
@@ -487,16 +450,21 @@ impl RecordTable {
 
     #[inline(always)]
     fn mark_dirty(&mut self, slot: u32) {
-        let (at, listed_max) = (self.slots[slot as usize].entry, self.entries.len() / LISTED_PART);
+        let at = self.slots[slot as usize].entry;
         if let Some(stamps) = &mut self.stamps {
             stamps.written[at as usize] = stamps.now_ms;
         }
         let entry = &mut self.entries[at as usize];
         if !std::mem::replace(&mut entry.is_dirty, true) {
-            match &mut self.dirty {
-                Some(dirty) if dirty.len() < listed_max => dirty.push(at),
-                dirty => *dirty = None,
-            }
+            self.list_dirty(at);
+        }
+    }
+
+    #[inline(always)]
+    fn list_dirty(&mut self, at: u32) {
+        match &mut self.dirty {
+            Some(dirty) if dirty.len() < self.entries.len() / LISTED_PART => dirty.push(at),
+            dirty => *dirty = None,
         }
     }
 
@@ -528,55 +496,6 @@ impl RecordTable {
         (self.heap_bytes, self.fetched, self.emptied) = (0, 0, 0);
         self.entries.drain().try_for_each(|entry| visit(entry.group, entry.key(), entry.value()))
     }
-
-    /// Copies the dirty rows into the current snapshot.
-    pub fn freeze(&mut self) -> Result<()> {
-        let Some((state, table)) = self.backend.clone() else { return Ok(()) };
-        self.close()?;
-        // The batch's slots stay valid, but compaction goes on in an idle job.
-        self.read_clock();
-        let (mut sink, wants_all) = (state.freeze(table), !state.wants_changes());
-        let listed = self.dirty.replace(Vec::new()).filter(|_| !wants_all);
-        let count = listed.as_ref().map_or(self.entries.len(), Vec::len);
-        let place = |index: usize| match &listed {
-            Some(listed) => listed.get(index).map_or(usize::MAX, |at| *at as usize),
-            None => index,
-        };
-        // A pass over all skips most entries.
-        let ahead = if listed.is_some() { AHEAD } else { 4 * AHEAD };
-        for index in 0..count {
-            self.entries.get(place(index + 2 * ahead)).into_iter().for_each(prefetch);
-            self.entries.get(place(index + ahead)).inspect(|later| self.writer.prefetch(later));
-            let at = place(index);
-            let (stamp_ms, has_expired, entry) =
-                (self.stamp(at), self.has_expired(at), &mut self.entries[at]);
-            if has_expired {
-                entry.is_dirty = false;
-                continue;
-            }
-            if wants_all {
-                (entry.is_dirty, entry.stored) = (true, 0);
-            }
-            if let Some(piece) = self.writer.write(entry, stamp_ms) {
-                sink.rows(piece);
-            }
-        }
-        sink.rows(self.writer.take());
-        sink.done();
-        if let Some(stamps) = &self.stamps {
-            self.saved[2].save(&[1, stamps.horizon_ms()])?;
-        }
-        self.saved[0].save(&self.writer.ceiling.0)?;
-        self.saved[1].save(&[self.writer.sequence])
-    }
-}
-
-/// A stored value of an entry, or nothing if it has expired.
-fn live<'a>(stamps: &mut Option<Stamps>, at: usize, stored: &'a [u8]) -> Result<&'a [u8]> {
-    let Some(stamps) = stamps else { return Ok(stored) };
-    let (value, written_ms) = split_stamp(stored)?;
-    stamps.written[at] = stamps.written[at].max(written_ms);
-    Ok(if written_ms > stamps.horizon_ms() { value } else { &[] })
 }
 
 fn too_large() -> Error {

@@ -16,11 +16,13 @@ impl RecordTable {
     /// Deletes a range of a key group's keys, of which none begins with another. It visits all entries, and ends the batch.
     pub fn delete_range(&mut self, group: u16, range: Range<Vec<u8>>) -> Result<()> {
         self.begin()?;
+        let is_deleted =
+            |of: u16, key: &[u8]| of == group && (&range.start[..]..&range.end[..]).contains(&key);
+        self.packed.delete(&self.hasher, is_deleted)?;
         for at in 0..self.entries.len() {
             let entry = &mut self.entries[at];
-            if entry.group == group && (&range.start[..]..&range.end[..]).contains(&entry.key()) {
-                // An incomplete entry may have a row in the backend.
-                entry.stored += u32::from(!std::mem::replace(&mut entry.is_complete, true));
+            if is_deleted(entry.group, entry.key()) {
+                entry.skip_fetch();
                 entry.is_dirty = true;
                 self.edit(at, Vec::clear);
             }
@@ -37,7 +39,7 @@ impl RecordTable {
                 Ok(if count == ROWS_AT_ONCE { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
             })?;
             for slot in self.touch_all(&found) {
-                self.cleared(slot);
+                self.delete(slot);
             }
             self.begin()?;
             if place.is_none() {

@@ -84,6 +84,12 @@ impl Entry {
         }
     }
 
+    /// Whether it has a value, or must delete the backend's.
+    #[inline]
+    pub fn has_row(&self) -> bool {
+        !self.value().is_empty() || self.stored > 0
+    }
+
     #[inline]
     pub fn heap_bytes(&self) -> usize {
         match &self.contents {
@@ -162,8 +168,24 @@ impl Entry {
         }
     }
 
+    /// For a caller that replaces all of the value. The backend may have a row, which an empty value must delete.
+    #[inline]
+    pub fn skip_fetch(&mut self) {
+        self.stored |= u32::from(!std::mem::replace(&mut self.is_complete, true));
+    }
+
+    /// Marks a closed entry whose row is elsewhere now.
+    pub fn discard(&mut self) {
+        self.clear();
+        self.touched = u64::MAX;
+    }
+
+    pub fn is_discarded(&self) -> bool {
+        self.touched == u64::MAX
+    }
+
     /// Frees the value of a closed entry.
-    pub fn clear(&mut self) {
+    fn clear(&mut self) {
         self.contents = Contents::new(self.key(), Vec::new());
     }
 }

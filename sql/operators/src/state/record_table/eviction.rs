@@ -1,4 +1,4 @@
-//! Drops the entries of a table that are old, empty or expired.
+//! Packs or drops the entries of a table that are old, empty or expired.
 
 use std::hash::BuildHasher;
 
@@ -6,13 +6,17 @@ use flott_dataflow::snapshot::{StateBackend, TableId};
 use flott_dataflow::state::prefetch;
 use flott_schema::Result;
 
+use super::ages::Ages;
 use super::entry::Entry;
+use super::packed::{Row, is_small};
+use super::stamps::Stamps;
 use super::{AHEAD, RecordTable, SPARED_BYTES_MIN};
+use crate::state::budget::Floor;
 
-/// Ages sampled to choose the keys to evict.
-const SAMPLES: usize = 256;
-/// An eviction visits all entries, so it takes half of them; a quarter if their values have this size on average.
-const LARGE_VALUE_BYTES: usize = 512;
+/// Packing and evicting visit all entries, so each waits until it concerns this part of the memory.
+const STEP_PART: usize = 4;
+/// A small row stays so many times as long as a large one. It saves the same lookup for less memory.
+const SMALL_LIFE: u64 = 8;
 /// The key filters' share of the budget.
 const FILTER_SHARE: usize = 8;
 const HASHED_AT_ONCE: usize = 32;
@@ -23,32 +27,99 @@ fn is_spared(entry: &Entry, spared: Option<(u64, usize)>) -> bool {
 }
 
 impl RecordTable {
-    /// Evicts until the operator's tables fit what the pool allows them.
+    /// Packs and evicts until the operator's tables fit what the pool allows them.
     pub(super) fn fit(&mut self, state: &dyn StateBackend, table: TableId) -> Result<()> {
         loop {
-            let own = self.bytes().saturating_sub(self.allowance + self.spared.map_or(0, |(_, bytes)| bytes));
-            let total = self.budget.record(if self.entries.len() > 0 { own } else { 0 });
+            let exempt = self.allowance + self.spared.map_or(0, |(_, bytes)| bytes);
+            let is_empty = self.entries.len() == 0 && self.packed.is_empty();
+            let own = if is_empty { 0 } else { self.bytes().saturating_sub(exempt) };
+            let total = self.budget.record(own);
             let allowed = state.hold_bytes(total + total / (FILTER_SHARE - 1));
             let floor = match self.budget.new_floor() {
-                Some(floor) => floor,
-                None if self.entries.len() > 0
-                    && self.budget.must_shrink(allowed - allowed / FILTER_SHARE) =>
-                {
-                    let samples = (0..self.entries.len()).step_by(self.entries.len().div_ceil(SAMPLES));
-                    let samples =
-                        samples.map(|at| &self.entries[at]).filter(|entry| !is_spared(entry, self.spared));
-                    let mut ages: Vec<u64> = samples.map(|entry| entry.touched).collect();
-                    if ages.is_empty() {
-                        return Ok(());
-                    }
-                    ages.sort_unstable();
-                    let parts = if self.heap_bytes > self.entries.len() * LARGE_VALUE_BYTES { 4 } else { 2 };
-                    self.budget.raise_floor(ages[ages.len() / parts] + 1)
+                // Another table is short of memory, so this one packs too.
+                Some(floor) => self.condense().map(|_| floor)?,
+                None if is_empty || !self.budget.must_shrink(allowed - allowed / FILTER_SHARE) => {
+                    return Ok(());
                 }
-                None => return Ok(()),
+                None if self.condense()? => continue,
+                None => {
+                    let Some(floor) = self.choose_floor() else { return Ok(()) };
+                    self.budget.raise_floor(floor)
+                }
             };
             self.evict(state, table, floor, allowed / FILTER_SHARE / self.budget.tables())?;
         }
+    }
+
+    fn choose_floor(&self) -> Option<Floor> {
+        let mut ages = self.ages(|entry, age| match is_small(entry) {
+            true => Some(age),
+            false => (!is_spared(entry, self.spared)).then_some(age * SMALL_LIFE),
+        });
+        self.packed.parts().for_each(|(touched, bytes)| ages.add(self.first_touch - touched, bytes));
+        let age = ages.oldest_part(STEP_PART)?;
+        let [small, large] =
+            [age, age.div_ceil(SMALL_LIFE)].map(|age| (self.first_touch + 1).saturating_sub(age));
+        Some(Floor { small, large })
+    }
+
+    /// `counted` gets each entry with its age, and tells as what age it counts.
+    fn ages(&self, counted: impl Fn(&Entry, u64) -> Option<u64>) -> Ages {
+        let fixed_bytes = (self.bytes() - self.heap_bytes - self.packed.bytes()) / self.entries.len().max(1);
+        let mut ages = Ages::new(self.bytes());
+        for entry in (0..self.entries.len()).map(|at| &self.entries[at]) {
+            if let Some(age) = counted(entry, self.first_touch - entry.touched) {
+                ages.add(age, fixed_bytes + entry.heap_bytes());
+            }
+        }
+        ages
+    }
+
+    /// Frees memory without the backend, or returns `false`.
+    fn condense(&mut self) -> Result<bool> {
+        let step_bytes = self.bytes() / STEP_PART;
+        if self.packed.gone_bytes() > step_bytes / 2 {
+            return self.compact_packed().map(|()| true);
+        }
+        let ages = self.ages(|entry, age| is_small(entry).then_some(age));
+        let gains = ages.bytes() > step_bytes && !self.packed.is_full();
+        // The rows of one round are in memory twice.
+        let parts = if ages.bytes() > 2 * step_bytes { STEP_PART } else { 2 };
+        let Some(age) = ages.oldest_part(parts).filter(|_| gains) else { return Ok(false) };
+        let floor = self.first_touch + 1 - age;
+        for at in 0..self.entries.len() {
+            self.entries.get(at + AHEAD).filter(|later| later.touched < floor).inspect(|later| later.warm(2));
+            let entry = &self.entries[at];
+            if entry.touched < floor
+                && entry.has_row()
+                && !self.has_expired(at)
+                && !self.packed.is_full()
+                && let Some(row) = Row::of(entry, self.stamp(at))
+            {
+                self.packed.push(row, floor - 1);
+                self.entries[at].discard();
+            }
+        }
+        self.retain(|entry| entry.touched >= floor || entry.has_row());
+        self.packed.seal(&self.hasher);
+        Ok(true)
+    }
+
+    /// Frees the packed rows that were taken or have expired.
+    pub(super) fn compact_packed(&mut self) -> Result<()> {
+        self.packed.retain(&self.hasher, |row, _| Ok(!Stamps::has_passed(&self.stamps, row.stamp_ms)))
+    }
+
+    /// Makes a packed row an entry again, and returns its slot.
+    #[inline(never)]
+    pub(super) fn unpack(&mut self, hash: u64, key: &[u8]) -> Option<u32> {
+        let row = self.packed.take(hash, key)?;
+        let (at, entry, stamp_ms) = (self.entries.len(), row.entry(), row.stamp_ms);
+        if entry.is_dirty {
+            self.list_dirty(at as u32);
+        }
+        self.add(hash, entry, stamp_ms);
+        Some(self.slot_of(at))
     }
 
     /// When an entry was written, if rows expire.
@@ -59,7 +130,7 @@ impl RecordTable {
 
     #[inline]
     pub(super) fn has_expired(&self, at: usize) -> bool {
-        self.stamps.as_ref().is_some_and(|stamps| stamps.written[at] <= stamps.horizon_ms())
+        Stamps::has_passed(&self.stamps, self.stamp(at))
     }
 
     /// Evicts the keys last touched before `floor`.
@@ -67,44 +138,56 @@ impl RecordTable {
         &mut self,
         state: &dyn StateBackend,
         table: TableId,
-        floor: u64,
+        floor: Floor,
         filter_bytes: usize,
     ) -> Result<()> {
-        let mut is_any = false;
-        for at in 0..self.entries.len() {
-            if let Some(later) = self.entries.get(at + AHEAD).filter(|later| later.touched < floor) {
-                self.filter.prefetch(self.hasher.hash_one(later.key()));
-                later.warm(8);
+        let RecordTable { entries, packed, stamps, writer, filter, hasher, .. } = self;
+        let mut store = |entry: &mut Entry, stamp_ms| {
+            if Stamps::has_passed(stamps, stamp_ms) {
+                return Ok(());
             }
-            if self.entries[at].touched >= floor || is_spared(&self.entries[at], self.spared) {
-                continue;
-            }
-            is_any = true;
-            if self.has_expired(at) {
-                continue;
-            }
-            let (stamp_ms, entry) = (self.stamp(at), &mut self.entries[at]);
-            self.writer.write(entry, stamp_ms).map_or(Ok(()), |piece| state.write(table, piece))?;
+            let hash = hasher.hash_one(entry.key());
+            filter.prefetch(hash);
+            let piece = writer.write(entry, stamp_ms);
             if entry.stored > 0 {
-                self.filter.add(self.hasher.hash_one(entry.key()), entry.key(), filter_bytes);
+                filter.add(hash, entry.key(), filter_bytes);
             }
-            // Freeing writes to the value, which is in the cache now.
-            entry.clear();
+            piece.map_or(Ok(()), |piece| state.write(table, piece))
+        };
+        let has_packed = packed.parts().any(|(touched, _)| touched < floor.small);
+        if has_packed {
+            packed.retain(hasher, |row, touched| match touched < floor.small {
+                true => store(&mut row.entry(), row.stamp_ms).map(|()| false),
+                false => Ok(true),
+            })?;
         }
-        if is_any {
-            state.write(table, self.writer.take())?;
-            let spared = self.spared;
-            self.retain(|entry| entry.touched >= floor || is_spared(entry, spared));
+        let (spared, mut has_entries) = (self.spared, false);
+        let stays = |entry: &Entry| {
+            entry.touched >= floor.large
+                || entry.touched >= floor.small && is_small(entry)
+                || is_spared(entry, spared)
+        };
+        for at in 0..entries.len() {
+            entries.get(at + AHEAD).filter(|later| !stays(later)).inspect(|later| later.warm(8));
+            if !stays(&entries[at]) {
+                has_entries = true;
+                store(&mut entries[at], stamps.as_ref().map(|stamps| stamps.written[at]))?;
+                // Freeing writes to the value, which is in the cache now.
+                entries[at].discard();
+            }
         }
-        Ok(())
+        if has_entries {
+            self.retain(|_| true);
+        }
+        if has_entries || has_packed { state.write(table, self.writer.take()) } else { Ok(()) }
     }
 
-    /// Drops expired entries too. The backend's rows of those have expired no later.
+    /// Drops discarded and expired entries too. The backend's rows of the latter have expired no later.
     pub(super) fn retain(&mut self, keep: impl Fn(&Entry) -> bool) {
         let mut kept = 0;
         for at in 0..self.entries.len() {
             self.entries.get(at + 2 * AHEAD).into_iter().for_each(prefetch);
-            if keep(&self.entries[at]) && !self.has_expired(at) {
+            if !self.entries[at].is_discarded() && keep(&self.entries[at]) && !self.has_expired(at) {
                 self.entries.swap(at, kept);
                 self.stamps.iter_mut().for_each(|stamps| stamps.written.swap(at, kept));
                 kept += 1;

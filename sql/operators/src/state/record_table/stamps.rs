@@ -77,6 +77,12 @@ impl Stamps {
         self.now_ms.saturating_sub(self.ttl_ms).max(self.expired_ms)
     }
 
+    /// Whether a row with this time has expired.
+    #[inline]
+    pub fn has_passed(stamps: &Option<Stamps>, stamp_ms: Option<i64>) -> bool {
+        stamps.as_ref().zip(stamp_ms).is_some_and(|(stamps, stamp_ms)| stamp_ms <= stamps.horizon_ms())
+    }
+
     pub fn takes_sweep(&mut self) -> bool {
         let is_due = self.now_ms >= self.next_sweep_ms;
         if is_due {

@@ -27,7 +27,7 @@ fn slot_of(table: &mut RecordTable, number: u64) -> u32 {
     let mut key = Vec::new();
     put_int(number as i64, &mut key);
     // Keys of each form of an entry.
-    key.resize(key.len() + [0, 0, 25, 50][number as usize % 4], 0);
+    key.resize(key.len() + [0, 0, 25, if number < 40 { 300 } else { 50 }][number as usize % 4], 0);
     table.touch((number % 128) as u16, &key)
 }
 
@@ -65,7 +65,17 @@ fn follow_a_map(kind: MemoryKind, lifetimes: &[Option<i64>], mut seed: u64) {
                     model.insert(key, (value, now_ms));
                 }
             }
-            if batch % 3 == 0 {
+            if random(10) == 0 {
+                let group = random(128);
+                table.delete_range(group as u16, Vec::new()..vec![u8::MAX]).unwrap();
+                model.retain(|key, _| key % 128 != group);
+            } else if random(2) == 0 {
+                let key = random(600);
+                let slot = slot_of(&mut table, key);
+                table.delete(slot);
+                model.remove(&key);
+            }
+            if batch % 30 == 0 || batch > 60 && batch % 3 == 0 {
                 state.begin(batch);
                 table.freeze().unwrap();
             }
@@ -78,8 +88,8 @@ fn follow_a_map(kind: MemoryKind, lifetimes: &[Option<i64>], mut seed: u64) {
 
 #[test]
 fn a_table_follows_a_map_while_its_time_to_live_is_added_changed_and_removed() {
-    let small = MemoryKind::Fetching { budget_bytes: 8 << 10 };
-    for kind in [MemoryKind::AllRows, small, MemoryKind::Fetching { budget_bytes: 1 << 20 }] {
+    let [small, packing, large] = [8, 48, 1024].map(|kib| MemoryKind::Fetching { budget_bytes: kib << 10 });
+    for kind in [small, packing, large, MemoryKind::AllRows] {
         for seed in 0..3 {
             follow_a_map(kind, &[None, Some(80), Some(80), Some(30)], seed);
             follow_a_map(kind, &[Some(100_000), None, None], seed);
@@ -109,6 +119,85 @@ fn memory_stays_level_with_a_time_to_live_and_logs_expire_too() {
         let [old, new] = [4899, 4900].map(|key| slot_of(&mut table, key));
         assert_eq!([table.get(old).2, table.get(new).2], [&[][..], &[1]]);
     }
+}
+
+#[test]
+fn logs_keep_each_part_once_through_packing_eviction_and_restores() {
+    for budget_bytes in [4 << 10, 24 << 10, 48 << 10] {
+        let (kind, random) = (MemoryKind::Fetching { budget_bytes }, &mut crate::testing::Random(7));
+        let (mut state, mut model) = (MemoryState::new(kind, 0, 1, 128), vec![Vec::new(); 400]);
+        for _ in 0..3 {
+            let (_, mut table) = open(&state, 0, None, true);
+            for batch in 1..=1500 {
+                table.begin().unwrap();
+                let (key, part) = (random.below(model.len()), vec![batch as u8; random.below(40)]);
+                let slot = slot_of(&mut table, key as u64);
+                table.append(slot, &part);
+                model[key].extend(part);
+                if random.below(3) == 0 {
+                    table.fetch().unwrap();
+                    assert_eq!(table.get(slot).2, model[key]);
+                }
+                if batch % 250 == 0 {
+                    state.begin(batch);
+                    table.freeze().unwrap();
+                }
+            }
+            state = MemoryState::restored_from(&[state.snapshot(1500).unwrap()], kind, 0, 1, 128);
+        }
+    }
+}
+
+/// Writes a value of so many bytes under a short key, in a batch of its own.
+fn put(table: &mut RecordTable, number: u64, bytes: usize) {
+    table.begin().unwrap();
+    let slot = slot_of(table, 4 * number);
+    table.cleared(slot).resize(bytes, 1);
+}
+
+#[test]
+fn small_rows_take_half_of_an_entry_before_any_is_evicted() {
+    let budget_bytes = 64 << 10;
+    let (_, mut table) =
+        open(&MemoryState::new(MemoryKind::Fetching { budget_bytes }, 0, 1, 128), 0, None, false);
+    let rows = (0..).take_while(|number| {
+        put(&mut table, *number, 8);
+        table.begin().unwrap();
+        assert!(table.bytes() <= budget_bytes);
+        !table.is_partial()
+    });
+    let rows = rows.count();
+    assert!(rows * 40 > budget_bytes, "{rows}");
+}
+
+#[test]
+fn small_rows_outlast_large_ones_but_not_for_ever() {
+    let kind = MemoryKind::Fetching { budget_bytes: 64 << 10 };
+    for (later, is_kept) in [(200, true), (2000, false)] {
+        let (_, mut table) = open(&MemoryState::new(kind, 0, 1, 128), 0, None, false);
+        (0..later).for_each(|number| put(&mut table, number, if number == 0 { 8 } else { 1000 }));
+        let slots = [0, 4].map(|key| slot_of(&mut table, key));
+        assert_eq!(slots.map(|slot| !table.get(slot).2.is_empty()), [is_kept, false]);
+        table.fetch().unwrap();
+        assert_eq!(slots.map(|slot| table.get(slot).2.len()), [8, 1000]);
+    }
+}
+
+#[test]
+fn a_hot_large_value_stays_and_does_not_evict_all_others() {
+    let (_, mut table) =
+        open(&MemoryState::new(MemoryKind::Fetching { budget_bytes: 1 << 20 }, 0, 1, 128), 0, None, false);
+    put(&mut table, 0, 100_000);
+    // They are more than can be packed.
+    for number in 1..30_000 {
+        put(&mut table, number, 8);
+        let hot = slot_of(&mut table, 0);
+        assert_eq!(table.get(hot).2.len(), 100_000);
+        assert!(!table.is_partial() || table.bytes() > 1 << 18);
+    }
+    let slots = Vec::from_iter((1..30_000).map(|number| slot_of(&mut table, 4 * number)));
+    table.fetch().unwrap();
+    assert!(table.is_partial() && slots.iter().all(|slot| table.get(*slot).2 == [1; 8]));
 }
 
 #[test]
