@@ -15,6 +15,7 @@ struct Shared {
     /// Those that hold anything.
     tables: Cell<usize>,
     bytes: Cell<usize>,
+    filter_bytes: Cell<usize>,
     touches: Cell<u64>,
     floor: Cell<Floor>,
 }
@@ -24,6 +25,7 @@ struct Shared {
 pub struct Budget {
     shared: Rc<Shared>,
     bytes: usize,
+    filter_bytes: usize,
     /// The floor that this table has last evicted to.
     floor: Floor,
     /// How long the table's rows live after they were last written.
@@ -56,6 +58,14 @@ impl Budget {
         self.shared.tables.update(|tables| tables + usize::from(bytes > 0) - usize::from(self.bytes > 0));
         self.shared.bytes.update(|total| total - std::mem::replace(&mut self.bytes, bytes) + bytes);
         self.shared.bytes.get()
+    }
+
+    /// The same for the size of its key filter.
+    pub(super) fn record_filter(&mut self, bytes: usize) -> usize {
+        self.shared
+            .filter_bytes
+            .update(|total| total - std::mem::replace(&mut self.filter_bytes, bytes) + bytes);
+        self.shared.filter_bytes.get()
     }
 
     /// If the operator is over `limit`, the tables of at least average size must shrink.

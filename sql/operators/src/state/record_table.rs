@@ -300,14 +300,16 @@ impl RecordTable {
         look_up: impl Fn(&mut Self, u64, u16, &[u8]) -> T,
     ) -> Vec<T> {
         let hashes: Vec<u64> = keys.clone().map(|(_, key)| self.hasher.hash_one(key)).collect();
+        let has_overflowed = !self.packed.is_empty() || self.is_partial();
         let one = |(at, (group, key))| {
             if let Some(hash) = hashes.get(at + 2 * AHEAD) {
                 self.index.prefetch(*hash);
             }
             if let Some(entry) = hashes.get(at + AHEAD).and_then(|hash| self.index.find(*hash, |_| true)) {
                 prefetch(&self.entries[entry]);
-            } else if let Some(hash) = hashes.get(at + AHEAD).filter(|_| !self.packed.is_empty()) {
+            } else if let Some(hash) = hashes.get(at + AHEAD).filter(|_| has_overflowed) {
                 self.packed.prefetch(*hash);
+                self.filter.prefetch(*hash);
             }
             look_up(self, hashes[at], group, key)
         };

@@ -1,6 +1,7 @@
 //! Packs or drops the entries of a table that are old, empty or expired.
 
 use std::hash::BuildHasher;
+use std::ops::Range;
 
 use flott_dataflow::snapshot::{StateBackend, TableId};
 use flott_dataflow::state::prefetch;
@@ -17,8 +18,9 @@ use crate::state::budget::Floor;
 const STEP_PART: usize = 4;
 /// A small row stays so many times as long as a large one. It saves the same lookup for less memory.
 const SMALL_LIFE: u64 = 8;
-/// The key filters' share of the budget.
+/// The part of the budget that is set aside for key filters, and the part to which they may grow.
 const FILTER_SHARE: usize = 8;
+const GROWN_FILTER_SHARE: usize = 3;
 const HASHED_AT_ONCE: usize = 32;
 
 #[inline]
@@ -33,12 +35,14 @@ impl RecordTable {
             let exempt = self.allowance + self.spared.map_or(0, |(_, bytes)| bytes);
             let is_empty = self.entries.len() == 0 && self.packed.is_empty();
             let own = if is_empty { 0 } else { self.bytes().saturating_sub(exempt) };
-            let total = self.budget.record(own);
-            let allowed = state.hold_bytes(total + total / (FILTER_SHARE - 1));
+            let (total, filters) = (self.budget.record(own), self.budget.record_filter(self.filter.bytes()));
+            let allowed = state.hold_bytes(total + filters.max(total / (FILTER_SHARE - 1)));
+            // Filters cannot shrink with the allowance, and must not displace all rows then.
+            let limit = allowed - filters.clamp(allowed / FILTER_SHARE, allowed / 2);
             let floor = match self.budget.new_floor() {
                 // Another table is short of memory, so this one packs too.
                 Some(floor) => self.condense().map(|_| floor)?,
-                None if is_empty || !self.budget.must_shrink(allowed - allowed / FILTER_SHARE) => {
+                None if is_empty || !self.budget.must_shrink(limit) => {
                     return Ok(());
                 }
                 None if self.condense()? => continue,
@@ -47,7 +51,8 @@ impl RecordTable {
                     self.budget.raise_floor(floor)
                 }
             };
-            self.evict(state, table, floor, allowed / FILTER_SHARE / self.budget.tables())?;
+            let most = self.filter.bytes() + (allowed / GROWN_FILTER_SHARE).saturating_sub(filters);
+            self.evict(state, table, floor, allowed / FILTER_SHARE / self.budget.tables()..most)?;
         }
     }
 
@@ -139,7 +144,7 @@ impl RecordTable {
         state: &dyn StateBackend,
         table: TableId,
         floor: Floor,
-        filter_bytes: usize,
+        filter_bytes: Range<usize>,
     ) -> Result<()> {
         let RecordTable { entries, packed, stamps, writer, filter, hasher, .. } = self;
         let mut store = |entry: &mut Entry, stamp_ms| {
@@ -150,7 +155,7 @@ impl RecordTable {
             filter.prefetch(hash);
             let piece = writer.write(entry, stamp_ms);
             if entry.stored > 0 {
-                filter.add(hash, entry.key(), filter_bytes);
+                filter.add(hash, entry.key(), &filter_bytes);
             }
             piece.map_or(Ok(()), |piece| state.write(table, piece))
         };
