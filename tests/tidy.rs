@@ -404,3 +404,16 @@ fn a_package_includes_only_its_own_files() {
     }
     refuse("files that `cargo package` would leave behind", found);
 }
+
+#[test]
+fn no_library_holds_the_path_of_its_checkout() {
+    // In two parts, or this file would count as holding it.
+    let path_macro = concat!("env!(\"CARGO_", "MANIFEST_DIR\")");
+    let programs = ["benches/", "examples/", "sql/src/bin/", "tests/fuzz/"];
+    for (path, text) in rust_files() {
+        assert!(
+            !text.contains(path_macro) || programs.iter().any(|folder| path.starts_with(folder)),
+            "each new checkout would compile {path} and its dependents; use flott_testing::crate_folder"
+        );
+    }
+}

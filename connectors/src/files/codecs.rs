@@ -183,7 +183,7 @@ mod tests {
 
     /// `Make.java` beside them says what they hold.
     fn of_hadoop(extension: &str) -> Vec<u8> {
-        std::fs::read(format!("{}/testdata/hadoop.{extension}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+        std::fs::read(format!("testdata/hadoop.{extension}")).unwrap()
     }
 
     #[test]

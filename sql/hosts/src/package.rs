@@ -45,8 +45,8 @@ mod tests {
 
     #[test]
     fn every_module_is_embedded() {
-        let (root, embedded) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), PYTHON.concat());
-        let mut all = ["python/flott", "python/flott_host"].map(|folder| modules(&root, folder)).concat();
+        let (root, embedded) = (Path::new("../.."), PYTHON.concat());
+        let mut all = ["python/flott", "python/flott_host"].map(|folder| modules(root, folder)).concat();
         all.retain(|path| path.ends_with(".py") && embedded.iter().all(|(own, _)| own != path));
         assert_eq!(all, [""; 0]);
     }
