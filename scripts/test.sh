@@ -7,7 +7,7 @@
 #
 # TESTS   runs only the Rust tests whose names contain one of these words, such as kafka::
 # LONG    if set, long suites run their long form, and property tests all their cases
-# LANES   how many tests run at a time; default: three for each core
+# LANES   how many tests may run at a time; default: three for each core
 # TMPDIR  for the tests' files; default: /dev/shm if it has 8 GiB free and LONG is not set
 # CI      if set, a missing server or tool is a failure; otherwise the last lines name what was skipped
 case "${1:-}" in
@@ -188,6 +188,11 @@ step_build() {
 }
 rust_tests() {
   [ -z "$in_memory" ] || export TMPDIR=$in_memory
+  # Many images forbid bytecode. Each of hundreds of processes would then compile pytest and pandas.
+  unset PYTHONDONTWRITEBYTECODE
+  export PYTHONPYCACHEPREFIX=$FLOTT_CACHE/bytecode
+  # A version manager's shim takes longer to start than Python.
+  case $(command -v python3) in */shims/*) PATH=$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH ;; esac
   FLOTT_TEST_PROGRAMS_BUILT=1 python3 tests/runner/run.py "$work/built" "$CARGO_TARGET_DIR/test-times.tsv" --only "${TESTS:-}" "$@"
 }
 step_test() {

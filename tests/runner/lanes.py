@@ -10,17 +10,17 @@ from dataclasses import dataclass
 SERVERS = {
     "registry": r"registry::|tables::(formats|kafka)::",
     "kafka": r"kafka::(?!faults|logins|lost_markers)|availability::kafka_to_database::|released::.*kafka"
-    r"|(sql_shell|databases::pipelines)::.*kafka",
-    "hadoop": r"yarn::|hdfs::|storage::hdfs::|remote_files::|databases::warehouse::",
+    r"|(sql_shell|databases::(pipelines|held|queries))::.*(kafka|topic)",
+    "hadoop": r"yarn::|hdfs::|storage::hdfs::|remote_files::|databases::warehouse::|(databases|sql_shell)::.*hdfs",
     "clouds": r"storage::clouds::|object_store::in_",
     "hive": r"databases::(hive|iceberg_catalogs)::",
     "iceberg": r"databases::(iceberg_tables::|pipelines::.*iceberg)",
     "hbase": r"databases::hbase::",
-    "search": r"databases::(search::|pipelines::.*search)",
+    "search": r"databases::(search::|pipelines::.*search|.*search_index)",
     "clickhouse": r"databases::(clickhouse::|pipelines::.*clickhouse)",
     "mongodb": r"databases::mongodb::",
     "mysql": r"databases::(mysql(_cdc)?::|migrations::of_m)",
-    "postgres": r"databases::(postgres_cdc|migrations)::",
+    "postgres": r"databases::(postgres_cdc|migrations|resync)::",
     "jdbc": r"databases::(jdbc|catalogs|lookups|held|typed|chaos|queries|pipelines)::",
 }
 
@@ -31,9 +31,10 @@ NOT_QUICK = [
     r"engine/state (windows|operators|tests::incremental)::",
 ]
 
-# A longer lane is split, or the other cores would idle at the end. Each part of a server's lane starts that server.
+# A longer lane is split, or the other cores would idle at the end.
 LANE_SECONDS = 30
-SERVER_LANE_SECONDS = 500
+# Each part of a server's lane starts that server. So it is split only if it also outlasts its share of the whole run.
+SERVER_LANE_SECONDS = 300
 
 
 @dataclass(frozen=True)
@@ -62,7 +63,7 @@ def server_of(test: Test) -> str | None:
     return next((server for server, names in SERVERS.items() if test.crate == "tests" and re.match(names, test.name)), None)
 
 
-def plan(tests: list[Test], recorded: dict[str, float]) -> list[Lane]:
+def plan(tests: list[Test], recorded: dict[str, float], at_once: int) -> list[Lane]:
     """The lanes, longest first. `recorded` has the wall seconds of earlier runs."""
 
     def seconds(test: Test) -> float:
@@ -73,9 +74,10 @@ def plan(tests: list[Test], recorded: dict[str, float]) -> list[Lane]:
         server = server_of(test)
         title = server or (f"tests/{test.name.split('::')[0]}" if test.crate == "tests" else test.crate)
         groups[test.binary, server, title].append(test)
+    server_seconds = max(SERVER_LANE_SECONDS, sum(map(seconds, tests)) / at_once)
     lanes: list[Lane] = []
     for (_, server, title), members in groups.items():
-        count = math.ceil(sum(map(seconds, members)) / (SERVER_LANE_SECONDS if server else LANE_SECONDS))
+        count = math.ceil(sum(map(seconds, members)) / (server_seconds if server else LANE_SECONDS))
         parts = [Lane(title, [], 0) for _ in range(max(count, 1))]
         for test in sorted(members, key=seconds, reverse=True):
             shortest = min(parts, key=lambda lane: lane.seconds)

@@ -5,17 +5,21 @@ import json
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor, as_completed
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+from admission import Admission
 from lanes import Lane, Test, is_quick, plan
 
 SLOWEST = 20
 # Tests often wait for servers and timers. Memory limits the lanes of large machines.
 LANES_PER_CORE = 3
 LANES_MAX = 16
+# Between two looks at the processors. Linux counts their time in hundredths of a second.
+LOOK_SECONDS = 0.3
 # These lanes run last, by themselves: they load every core, and judge how the cluster behaves.
 ALONE = {"tests/soak"}
 # For the crates' property tests and simulations. System tests choose their own numbers.
@@ -51,9 +55,29 @@ def run(lane: Lane) -> Outcome:
     return Outcome(**json.loads(subprocess.check_output(command, cwd=folder, env=environment)))
 
 
-def outcomes(pool: ThreadPoolExecutor, lanes: list[Lane]) -> Iterator[tuple[Lane, Outcome]]:
-    running = {pool.submit(run, lane): lane for lane in lanes if lane.title not in ALONE}
-    yield from ((running[ended], ended.result()) for ended in as_completed(running))
+def idle_seconds() -> float:
+    """Of the cores that this process may use. Where that is unknown, one core counts as always idle."""
+    if sys.platform != "linux":
+        return time.monotonic()
+    own = {f"cpu{core}" for core in os.sched_getaffinity(0)}
+    rows = (line.split() for line in Path("/proc/stat").read_text().splitlines())
+    return sum(int(row[4]) + int(row[5]) for row in rows if row[0] in own) / os.sysconf("SC_CLK_TCK")
+
+
+def outcomes(pool: ThreadPoolExecutor, lanes: list[Lane], cores: int, most: int) -> Iterator[tuple[Lane, Outcome]]:
+    admission = Admission([lane for lane in lanes if lane.title not in ALONE], cores, most)
+    running: dict[Future[Outcome], Lane] = {}
+    idle_cores = 0.0
+    while admission.waiting or running:
+        while lane := admission.start(idle_cores):
+            running[pool.submit(run, lane)] = lane
+            idle_cores -= 1
+        before = idle_seconds()
+        time.sleep(LOOK_SECONDS)
+        idle_cores = (idle_seconds() - before) / LOOK_SECONDS
+        for ended in [future for future in running if future.done()]:
+            admission.end(running[ended])
+            yield running.pop(ended), ended.result()
     yield from ((lane, run(lane)) for lane in lanes if lane.title in ALONE)
 
 
@@ -88,13 +112,14 @@ def main() -> int:
             sys.exit(f"flott: no {'quick ' * options.quick}test has '{word}' in its name")
     tests = [test for test in tests if any(word in test.name for word in words)]
     recorded = read_times(options.times)
-    lanes = plan(tests, {test: wall for test, (wall, _) in recorded.items()})
+    most = max(options.lanes, 1)
+    lanes = plan(tests, {test: wall for test, (wall, _) in recorded.items()}, most)
 
     times: Times = {}
     failed: list[str] = []
-    pool = ThreadPoolExecutor(max(options.lanes, 1))
+    pool = ThreadPoolExecutor(most)
     try:
-        for count, (lane, outcome) in enumerate(outcomes(pool, lanes), 1):
+        for count, (lane, outcome) in enumerate(outcomes(pool, lanes, cores, most), 1):
             times |= {str(test): outcome.times[test.name] for test in lane.tests if test.name in outcome.times}
             failed += [str(test) for test in lane.tests if test.name in outcome.failed]
             options.times.write_text("\n".join(table(recorded | times)) + "\n")

@@ -9,6 +9,7 @@ import unittest
 from pathlib import Path
 
 import lanes
+from admission import Admission
 from run import read_times
 
 HERE = Path(__file__).resolve().parent
@@ -80,6 +81,20 @@ class Runner(unittest.TestCase):
 
     def test_each_test_has_one_lane_and_the_longest_lane_is_first(self):
         tests = [lanes.Test("tests", "system", f"{module}::t{n}") for module in ("yarn", "hdfs", "cluster") for n in range(9)]
-        planned = lanes.plan(tests, {"tests cluster::t3": 400})
+        planned = lanes.plan(tests, {"tests cluster::t3": 400}, 6)
         self.assertCountEqual([test for lane in planned for test in lane.tests], tests)
         self.assertEqual([(lane.title, len(lane.tests)) for lane in planned[:2]], [("tests/cluster", 1), ("hadoop", 18)])
+
+    def test_a_slow_machine_starts_no_more_servers_but_a_large_one_does(self):
+        tests = [lanes.Test("tests", "system", f"{'cluster' if n % 10 else 'yarn'}::t{n}") for n in range(200)]
+        for seconds, at_once, servers in [(10, 6, 1), (100, 6, 1), (100, 16, 2)]:
+            planned = lanes.plan(tests, {str(test): seconds for test in tests}, at_once)
+            self.assertEqual(sum(lane.title == "hadoop" for lane in planned), servers)
+
+    def test_each_core_has_a_long_lane_and_short_lanes_fill_idle_time(self):
+        a, b, c, d, e = planned = [lanes.Lane(title, [], 0) for title in "abcde"]
+        admission = Admission(planned, cores=2, most=3)
+        self.assertEqual([admission.start(idle) for idle in (0, 0, 0, 1, 1)], [a, b, None, e, None])
+        admission.end(a)
+        admission.end(e)
+        self.assertEqual([admission.start(idle) for idle in (0, 0, 1)], [c, None, d])

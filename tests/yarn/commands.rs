@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::server::{Hadoop, clients, hadoop};
 use crate::elastic::load::{AUTOSCALER, set_rate};
-use crate::process::{Ended, Started, example_text, flott, flott_path, root, run};
+use crate::process::{Ended, Started, example, example_text, flott_path, root, run};
 use crate::servers::hadoop::{restart_name_node, script, start};
 
 /// Timeout for any wait, long enough for a busy machine.
@@ -26,6 +26,12 @@ struct User {
     hadoop: Hadoop,
     home: TempDir,
     _turn: MutexGuard<'static, ()>,
+}
+
+/// Each application hashes and copies it. Without SQL it has a third of the size.
+fn executable() -> PathBuf {
+    let is_whole = flott_testing::is_long() || std::env::var_os("FLOTT_BIN").is_some();
+    if is_whole { flott_path() } else { example("flott_without_sql") }
 }
 
 fn user() -> Option<User> {
@@ -44,7 +50,7 @@ impl User {
             .env("HADOOP_CONF_DIR", &self.hadoop.folder)
             .env("XDG_STATE_HOME", self.home.path())
             .env("FLOTT_CONFIG_DIR", self.home.path())
-            .env("FLOTT_BIN", flott_path())
+            .env("FLOTT_BIN", executable())
             .env_remove("FLOTT_COORDINATOR");
         command
     }
@@ -56,7 +62,9 @@ impl User {
     }
 
     fn flott(&self, arguments: &[&str]) -> Command {
-        self.with_home(flott(arguments))
+        let mut command = Command::new(executable());
+        command.args(arguments);
+        self.with_home(command)
     }
 
     /// The pids of container processes with this role.

@@ -35,7 +35,6 @@ use flott_state::{
 };
 
 const UID: &str = "windows";
-const KEYS: u64 = 60_000;
 const BATCH: u64 = 1024;
 /// A quarter is for caches.
 const MEMORY_BYTES: usize = 3 << 20;
@@ -44,6 +43,10 @@ const PADDING_BYTES: usize = 500;
 /// Maximum keys in memory at once, including copies: those within the budget, one page of a firing, one page
 /// of deleted rows, a batch and its misses, and buffered rows.
 const HELD_MAX: usize = 20_000;
+
+fn key_count() -> u64 {
+    if flott_testing::is_long() { 60_000 } else { 24_000 }
+}
 
 static HELD: AtomicUsize = AtomicUsize::new(0);
 /// Peak number of keys held.
@@ -281,10 +284,11 @@ impl Job {
 impl Running {
     /// Pushes one record per key.
     fn push_all(&mut self, timestamp_ms: i64, number: u64) {
-        for first in (0..KEYS).step_by(BATCH as usize) {
+        let count = key_count();
+        for first in (0..count).step_by(BATCH as usize) {
             let mut batch: Batch<(u64, u64)> = Batch::default();
             // Scatter the keys, so that no two batches hit the same blocks.
-            let keys = (first..KEYS.min(first + BATCH)).map(|key| key * 7919 % KEYS);
+            let keys = (first..count.min(first + BATCH)).map(|key| key * 7919 % count);
             keys.for_each(|key| batch.push((key, number + key), timestamp_ms));
             self.task.push(0, Box::new(batch)).unwrap();
             self.poll();
@@ -318,7 +322,7 @@ fn expected(windows: &[(i64, &[u64])]) -> BTreeMap<(i64, u64), u64> {
     let sum = |key: u64, numbers: &[u64]| numbers.iter().map(|number| number + key).sum();
     windows
         .iter()
-        .flat_map(|(end_ms, numbers)| (0..KEYS).map(move |key| ((*end_ms, key), sum(key, numbers))))
+        .flat_map(|(end_ms, numbers)| (0..key_count()).map(move |key| ((*end_ms, key), sum(key, numbers))))
         .collect()
 }
 
@@ -355,7 +359,8 @@ fn check(loaded_max: usize, build: Build, expected_at: &[(i64, &[(i64, &[u64])])
 fn windows_of_more_than_ten_times_the_memory_fire_exactly_and_do_not_grow() {
     const TEN: Duration = Duration::from_secs(10);
     // Two slices, each with one state per key.
-    assert!(2 * KEYS as usize * PADDING_BYTES > 10 * (MEMORY_BYTES - MEMORY_BYTES / 4));
+    assert!(key_count() as usize > HELD_MAX);
+    assert!(2 * key_count() as usize * PADDING_BYTES > 10 * (MEMORY_BYTES - MEMORY_BYTES / 4));
     check(
         0,
         |stream| {
