@@ -190,7 +190,7 @@ rust_tests() {
   [ -z "$in_memory" ] || export TMPDIR=$in_memory
   # Many images forbid bytecode. Each of hundreds of processes would then compile pytest and pandas.
   unset PYTHONDONTWRITEBYTECODE
-  export PYTHONPYCACHEPREFIX=$FLOTT_CACHE/bytecode
+  export PYTHONPYCACHEPREFIX=$work/bytecode
   # A version manager's shim takes longer to start than Python.
   case $(command -v python3) in */shims/*) PATH=$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH ;; esac
   FLOTT_TEST_PROGRAMS_BUILT=1 python3 tests/runner/run.py "$work/built" "$CARGO_TARGET_DIR/test-times.tsv" --only "${TESTS:-}" "$@"

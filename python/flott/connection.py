@@ -12,6 +12,7 @@ from . import frames as staging
 from .errors import Error
 from .functions import Columns, Function, Registered, module_of, module_with
 from .jobs import Job
+from .shipping import remove_bytecode
 from .tables import Table
 from .text import TOKENS, bind, identifier, literal, rows_as_query, with_tables
 
@@ -186,9 +187,7 @@ class Connection:
             own = identifier(name or function.__name__)
             file = self._gateway.folder / f"flott_udf_{own.lower().encode().hex()}.py"
             file.write_text(module(function))
-            # Python tells a changed file only by its size and whole seconds.
-            for compiled in file.parent.glob(f"__pycache__/{file.stem}.*"):
-                compiled.unlink()
+            remove_bytecode(file)
             with self._lock:
                 self._function_files += [str(file)] * (str(file) not in self._function_files)
                 files = self._gateway.request("GET", self._gateway.session).head["properties"].get("python.files", "")

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from collections.abc import Callable, Sequence
 from importlib import invalidate_caches
-from importlib.util import find_spec
+from importlib.util import cache_from_source, find_spec
 from pathlib import Path
 
 from .errors import Error
@@ -19,6 +19,13 @@ from .errors import Error
 # Flott takes their place.
 NEEDLESS = r"(?i)\s*(apache[-_]flink|pyflink|flott|pemja|py4j)\b"
 INSTALL_SECONDS = 1800
+
+
+def remove_bytecode(file: Path) -> None:
+    """Python tells a changed file only by its size and whole seconds. PYTHONPYCACHEPREFIX moves the bytecode."""
+    for folder in (file.parent / "__pycache__", Path(cache_from_source(str(file))).parent):
+        for compiled in folder.glob(f"{file.stem}.*"):
+            compiled.unlink(missing_ok=True)
 
 
 def installed(requirements: Sequence[str], links: str = "", base: Path | None = None) -> str:
@@ -87,7 +94,7 @@ class Shipment:
         except (TypeError, AttributeError, RecursionError) as error:
             remedy = "create connections, locks and files in open(), and keep the environment out of functions"
             raise Error(f"a function of the job cannot be sent to its tasks: {error}; {remedy}") from None
-        shutil.rmtree(self.folder / "__pycache__", ignore_errors=True)
+        remove_bytecode(self.folder / name)
         self.has_code = True
 
     def paths(self, requirements: str) -> list[str]:

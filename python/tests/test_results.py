@@ -1,4 +1,5 @@
 import asyncio
+import compileall
 import os
 import signal
 import subprocess
@@ -132,6 +133,15 @@ def test_a_function_is_defined_by_a_decorator_and_can_be_defined_again(con, colu
             return pyarrow.compute.multiply(values, factor) if columns == "arrow" else values * factor
 
         assert con.sql("SELECT SUM(scaled(id)) FROM 'orders.csv'").rows() == [(6 * factor,)]
+
+
+def test_a_function_that_is_defined_again_loses_its_bytecode_under_a_prefix(con, tmp_path, monkeypatch):
+    monkeypatch.setattr("sys.pycache_prefix", str(tmp_path))
+    con.udf("BIGINT", name="again")(lambda values: values)
+    compileall.compile_dir(con._gateway.folder, quiet=2)
+    [compiled] = tmp_path.rglob(f"flott_udf_*{b'again'.hex()}*.pyc")
+    con.udf("BIGINT", name="again")(lambda values: values)
+    assert not compiled.exists()
 
 
 def test_a_registered_frame_can_be_hidden_and_built_on(con):
