@@ -65,7 +65,7 @@ impl Ledger {
     fn hold(&mut self, id: u64, bytes: usize) -> usize {
         let allowance = self.allowance(id);
         let wanted = matches!(self.holdings.get(&id), Some(Holding::Reported { wants_more: true, .. }));
-        // An eviction frees half, so only a deeper fall shows that the need has passed.
+        // An eviction frees up to half, so only a deeper fall shows that the need has passed.
         let wants_more = bytes > allowance || wanted && bytes >= allowance / GUARANTEED_PARTS;
         self.holdings.insert(id, Holding::Reported { bytes, wants_more });
         allowance
