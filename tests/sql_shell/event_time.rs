@@ -1,4 +1,4 @@
-//! The order in which tasks read their splits makes no row late.
+//! The order in which tasks read their splits makes no row late, and a restore does not set event time back.
 
 use std::fs;
 use std::ops::Range;
@@ -7,6 +7,7 @@ use std::path::Path;
 use super::sql;
 use crate::process::{Started, run};
 use crate::servers::sql::Script;
+use crate::servers::{database, kafka};
 
 const MINUTES: &str =
     "SELECT MINUTE(window_start) AS m, COUNT(*) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE)
@@ -16,10 +17,14 @@ const VERSIONS: &str = "CREATE VIEW keyed AS SELECT YEAR(ts) AS k, ts FROM t;
 const AS_OF: &str = "JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.k = b.k";
 const MONITORED: &str = ", 'source.monitor-interval' = '100 ms'";
 
+fn time(second: u32) -> String {
+    format!("2026-01-01 00:{:02}:{:02}", second / 60, second % 60)
+}
+
 /// Each file has a row for each second, in order. They appear together.
 fn add(root: &Path, name: &str, files: usize, seconds: Range<u32>) {
     let hidden = tempfile::tempdir_in(root.parent().unwrap()).unwrap().keep();
-    let rows = String::from_iter(seconds.map(|at| format!("2026-01-01 00:{:02}:{:02}\n", at / 60, at % 60)));
+    let rows = String::from_iter(seconds.map(|at| time(at) + "\n"));
     (0..files).for_each(|file| fs::write(hidden.join(format!("{file}.csv")), &rows).unwrap());
     fs::rename(hidden, root.join(name)).unwrap();
 }
@@ -153,4 +158,128 @@ fn generated_rows_are_not_late_after_a_scale_down() {
     let checkpoint = first.last_checkpoint().unwrap();
     let rows = run(&mut sql(&["-s", checkpoint.to_str().unwrap(), "-e", &job(1, 1_000_000)])).succeeded();
     assert_eq!(rows.matches(", 600]").count(), 50, "{rows}");
+}
+
+/// Prints the count of each minute of `t`, and -1 for each late row of `audited`.
+fn audit(tables: &str, audited: &str, tasks: u32) -> String {
+    format!(
+        "SET 'parallelism.default' = '{tasks}'; {tables}
+         CREATE TABLE shown (m BIGINT, n BIGINT) WITH ('connector' = 'print');
+         INSERT INTO shown {MINUTES} UNION ALL SELECT SECOND(ts), -1 FROM {audited} WHERE ts <= CURRENT_WATERMARK(ts)"
+    )
+}
+
+/// `send` adds a row for each second to input 0 or 1. The second is ahead, and quiet after the first restore.
+fn time_goes_on_after_restores(job: impl Fn(u32) -> String, send: impl Fn(usize, Range<u32>)) {
+    send(0, 0..61);
+    send(1, 3000..3001);
+    let mut script = Script::start(&job(2));
+    script.wait_for("[0, 60]");
+    for (minute, tasks) in [(1, 2), (2, 3), (3, 1)] {
+        script.wait_for_checkpoint();
+        script.kill();
+        send(0, minute..minute + 1);
+        script.restore_as(&job(tasks));
+        script.wait_for(&format!("[{minute}, -1]"));
+        send(0, minute * 60 + 1..minute * 60 + 61);
+        script.wait_for(&format!("[{minute}, 60]"));
+    }
+}
+
+fn table(name: &str, options: &str) -> String {
+    format!("CREATE TABLE {name} (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ({options});")
+}
+
+/// The tables `t0` and `t1`, and their union `t`.
+fn two_tables(options: impl Fn(usize) -> String) -> String {
+    table("t0", &options(0))
+        + &table("t1", &options(1))
+        + "CREATE VIEW t AS SELECT * FROM t0 UNION ALL SELECT * FROM t1;"
+}
+
+#[test]
+fn monitored_folders_keep_their_watermarks_through_restores() {
+    let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let tables = two_tables(|at| {
+        format!(
+            "'connector' = 'filesystem', 'format' = 'csv', 'path' = '{}'{MONITORED}",
+            roots[at].path().display()
+        )
+    });
+    time_goes_on_after_restores(
+        |tasks| audit(&tables, "t0", tasks),
+        |at, seconds| add(roots[at].path(), &seconds.start.to_string(), 1, seconds),
+    );
+}
+
+#[test]
+fn captures_keep_their_watermarks_through_restores() {
+    let Some(db) = database::postgres() else { return };
+    let tables = two_tables(|at| {
+        db.run(&format!("CREATE TABLE t{at} (id SERIAL PRIMARY KEY, ts TIMESTAMP(3)); ALTER TABLE t{at} REPLICA IDENTITY FULL"));
+        db.cdc(&format!("t{at}")) + ", 'scan.read-changelog-as-append-only.enabled' = 'true'"
+    });
+    time_goes_on_after_restores(
+        |tasks| audit(&tables, "t0", tasks),
+        |at, seconds| {
+            db.run(&format!(
+                "INSERT INTO t{at} (ts) VALUES ('{}')",
+                Vec::from_iter(seconds.map(time)).join("'), ('")
+            ))
+        },
+    );
+}
+
+fn kafka_options(address: &str, topic: &str) -> String {
+    format!(
+        "'connector' = 'kafka', 'topic' = '{topic}', 'format' = 'csv', 'properties.bootstrap.servers' = '{address}',
+         'scan.startup.mode' = 'earliest-offset'"
+    )
+}
+
+#[test]
+fn kafka_partitions_keep_their_watermarks_through_restores() {
+    let Some(broker) = kafka::broker() else { return };
+    let topic = broker.topic("times", 2);
+    time_goes_on_after_restores(
+        |tasks| audit(&table("t", &kafka_options(&broker.address, &topic)), "t", tasks),
+        |at, seconds| broker.send(&topic, at as i32, seconds.map(time)),
+    );
+}
+
+#[test]
+fn a_kafka_table_is_not_idle_while_it_connects() {
+    let Some(broker) = kafka::broker() else { return };
+    let proxy = flott_connector_kit::Proxy::to(broker.address.parse().unwrap());
+    let topics = [(); 2].map(|()| broker.topic("times", 1));
+    let addresses = [proxy.address().to_string(), broker.address.clone()];
+    let tables = two_tables(|at| {
+        kafka_options(&addresses[at], &topics[at]) + ", 'scan.watermark.idle-timeout' = '1 s'"
+    });
+    broker.send(&topics[0], 0, (0..60).map(time));
+    broker.send(&topics[1], 0, [time(3000)]);
+    proxy.hold(true);
+    let mut script = Script::start(&(audit(&tables, "t0", 1) + " UNION ALL SELECT MINUTE(ts), 0 FROM t1"));
+    script.wait_for("[50, 0]");
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    proxy.hold(false);
+    script.wait_for("[0, 60]");
+}
+
+#[test]
+fn a_changed_watermark_starts_anew() {
+    let root = tempfile::tempdir().unwrap();
+    let job = over(
+        root.path(),
+        MONITORED,
+        "CREATE TABLE shown (s BIGINT, w BIGINT) WITH ('connector' = 'print');
+         INSERT INTO shown SELECT SECOND(ts), COALESCE(SECOND(CURRENT_WATERMARK(ts)), -1) FROM t",
+    );
+    add(root.path(), "a", 1, 30..31);
+    let mut script = Script::start(&job);
+    script.wait_for("[30, -1]");
+    script.wait_for_checkpoint();
+    script.restore_as(&job.replace("AS ts)", "AS ts - INTERVAL '20' SECOND)"));
+    add(root.path(), "b", 1, 25..26);
+    script.wait_for("[25, -1]");
 }

@@ -118,7 +118,10 @@ fn the_states_of_a_program_are_known_without_a_source_that_reads() {
     let of = |uid: &str| states.iter().find(|one| one.operator.uid == uid).unwrap();
 
     let splits = ListSpec { name: "splits".into(), item_type: "(u64, str)".into() };
-    assert_eq!(of("numbers").lists, [splits]);
+    assert_eq!(
+        of("numbers").lists,
+        [splits, ListSpec { name: "watermarks.1".into(), item_type: String::new() }]
+    );
     assert!(of("numbers").has_enumerator && of("numbers").unknown.is_none());
 
     let kept = of("kept");

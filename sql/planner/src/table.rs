@@ -43,7 +43,18 @@ impl Source {
         options: BTreeMap<String, String>,
         settings: &PlannerSettings,
     ) -> Result<Source> {
-        let strategy = strategy(watermark.as_ref(), &options, settings)?;
+        let mut strategy = strategy(watermark.as_ref(), &options, settings)?;
+        // A table without a connector is a stream, whose times are computed by code.
+        if let Some(watermark) = watermark.as_ref().filter(|_| info.options.contains_key("connector")) {
+            let names = Vec::from_iter(info.columns.iter().chain(&info.metadata).map(|one| one.name.clone()));
+            strategy = strategy.with_fingerprint(stable_hash(&(
+                watermark.show(&names),
+                // The fields of CSV go by position.
+                watermark.show(&[]),
+                settings.zone,
+                place_of(&info),
+            )));
+        }
         let (scan, ignores_statistics) = (connector.scan(&info)?, Cell::new(false));
         Ok(Source { scan, info, watermark, watermark_options: options, strategy, ignores_statistics })
     }

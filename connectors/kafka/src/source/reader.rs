@@ -432,6 +432,11 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
         self.splits.values().map(|open| &open.split).chain(&self.finished).cloned().collect()
     }
 
+    fn is_connected(&self) -> Option<bool> {
+        let lacks_broker = self.fetcher.as_ref().map_or(!self.added.is_empty(), Fetcher::is_disconnected);
+        Some(!lacks_broker && !self.decoder_waits)
+    }
+
     fn pending_records(&self) -> Option<u64> {
         let left = |OpenPartition { split, .. }: &OpenPartition| {
             let end = self.fetcher.as_ref()?.end_of(&split.partition)?;

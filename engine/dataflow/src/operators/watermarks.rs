@@ -1,12 +1,15 @@
 //! Assigns timestamps and watermarks.
 
+mod resume;
+
 use std::task::Context;
 
 use flott_schema::{Error, Result};
 
+use self::resume::Resume;
 use crate::batch::{Batch, Timestamps};
 use crate::context::OperatorContext;
-use crate::element::{MAX_WATERMARK, Signal};
+use crate::element::{Barrier, MAX_WATERMARK, Signal};
 use crate::key::stable_hash;
 use crate::operator::{Collector, Operator};
 use crate::stage::Flow;
@@ -52,11 +55,14 @@ pub struct AssignWatermarks<T> {
     goes_idle: bool,
     idleness: Option<Idleness>,
     alignment: Option<Aligned>,
+    resume: Resume,
 }
 
 struct Idleness {
     timeout_ms: i64,
     last_record_ms: i64,
+    /// At the last check.
+    was_disconnected: bool,
 }
 
 struct Aligned {
@@ -73,6 +79,9 @@ impl<T: 'static> AssignWatermarks<T> {
         if streaming && strategy.is_on_event {
             ctx.task.splits.set_on_event(true);
         }
+        if strategy.idleness_ms.is_some() {
+            ctx.task.splits.may_idle.set(true);
+        }
         if strategy.has_ordered_splits {
             ctx.task.splits.are_declared_ordered.set(true);
         }
@@ -82,6 +91,7 @@ impl<T: 'static> AssignWatermarks<T> {
             assigner: strategy.assigner(),
             marks: Marks::new(strategy.generator()),
             per_split: None,
+            resume: Resume::new(strategy),
             splits_version: 0,
             asked_for: i64::MIN,
             has_records: false,
@@ -97,10 +107,11 @@ impl<T: 'static> AssignWatermarks<T> {
             is_idle: false,
             rests: false,
             goes_idle: false,
-            idleness: strategy
-                .idleness_ms
-                .filter(|_| streaming)
-                .map(|timeout_ms| Idleness { timeout_ms, last_record_ms: now_ms }),
+            idleness: strategy.idleness_ms.filter(|_| streaming).map(|timeout_ms| Idleness {
+                timeout_ms,
+                last_record_ms: now_ms,
+                was_disconnected: false,
+            }),
             alignment: strategy.alignment.clone().filter(|_| streaming).map(|settings| Aligned {
                 settings,
                 member: stable_hash(&(&*ctx.uid, ctx.task.subtask)),
@@ -155,7 +166,7 @@ impl<T: 'static> AssignWatermarks<T> {
         if std::mem::replace(&mut self.drains, drained.count) != drained.count {
             // Only the source's own strategy knows that the others measure the same time, and that no record is on its way.
             let of_others = if self.per_split.is_some() { drained.watermark } else { i64::MIN };
-            self.drained_at = self.current().max(of_others);
+            self.drained_at = self.current().max(of_others).max(self.resume.at_drain);
             self.has_records = false;
             if !self.is_idle {
                 self.look_soon(now_ms);
@@ -300,8 +311,11 @@ impl<T: 'static> AssignWatermarks<T> {
     }
 
     fn check_idle(&mut self, now_ms: i64) {
-        // A task blocked by backpressure or alignment is not idle: its idleness timer is paused.
-        let is_held_back = self.ctx.task.congestion.is_input_blocked();
+        let (Some(idleness), task) = (&mut self.idleness, &self.ctx.task) else { return };
+        let is_disconnected = task.splits.are_awaited.get() || task.splits.is_connected.get() == Some(false);
+        let was_disconnected = std::mem::replace(&mut idleness.was_disconnected, is_disconnected);
+        // A task that cannot read, also for backpressure or alignment, is not idle: its idleness timer starts anew.
+        let is_held_back = is_disconnected || was_disconnected || task.congestion.is_input_blocked();
         let are_idle = match self.splits().filter(|splits| !splits.is_empty()) {
             Some(splits) => {
                 if is_held_back {
@@ -342,6 +356,16 @@ impl<T: 'static> AssignWatermarks<T> {
 impl<T: 'static> Operator for AssignWatermarks<T> {
     type In = T;
     type Out = T;
+
+    fn open(&mut self, _ctx: &OperatorContext) -> Result<()> {
+        self.restore();
+        Ok(())
+    }
+
+    fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
+        self.store();
+        Ok(())
+    }
 
     fn process(&mut self, mut batch: Batch<T>, out: &mut Collector<T>) -> Result<()> {
         if self.unchained == Some(Unchained::Timestamps) {
@@ -401,6 +425,7 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
             self.follow_splits(now_ms, out)?;
             self.follow_backlog(now_ms, out)?;
             self.follow_reader(now_ms, out)?;
+            self.resume_splits(now_ms, out)?;
         }
         if !self.is_held {
             self.check_idle(now_ms);
@@ -438,7 +463,7 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
             return i64::MIN;
         }
         let is_changed = self.per_split.is_some() && splits.version() != self.splits_version;
-        if is_changed || splits.is_resting() != self.rests {
+        if is_changed || splits.is_resting() != self.rests || self.may_resume_splits() {
             return i64::MIN;
         }
         self.due_ms.max(self.settled_ms).min(checks_ms)

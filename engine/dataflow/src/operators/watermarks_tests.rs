@@ -117,3 +117,33 @@ fn a_reader_without_splits_holds_nobody_back() {
     assert_eq!(signals(&mut one, 199), [Signal::Watermark(999), Signal::Idle(true)]);
     assert_eq!(signals(&mut one, 1000), []);
 }
+
+#[test]
+fn no_split_becomes_idle_during_an_outage_or_right_after_it() {
+    let mut both = behind_two();
+    read(&mut both, A, 1000);
+    read(&mut both, B, 990);
+    both.context().task.splits.is_connected.set(Some(false));
+    assert_eq!(signals(&mut both, 1000), []);
+    both.context().task.splits.is_connected.set(Some(true));
+    assert_eq!([signals(&mut both, 20), signals(&mut both, 85)], [[], []]);
+    assert_eq!(signals(&mut both, 100), [Signal::Watermark(999), Signal::Idle(true)]);
+}
+
+#[test]
+fn restored_splits_overtake_an_idle_one_only_if_the_reader_is_known_to_be_connected() {
+    let mut before = behind_two();
+    read(&mut before, A, 1000);
+    read(&mut before, B, 990);
+    before.context().task.splits.progress.replace(Some(Vec::new()));
+    assert_eq!(before.task().signal(Signal::Barrier(Barrier::of_checkpoint(1))).unwrap(), Flow::Done);
+    let progress = before.context().task.splits.progress.take();
+    for (is_connected, overtakes) in [(None, false), (Some(false), false), (Some(true), true)] {
+        let mut both = behind_two();
+        both.context().task.splits.progress.replace(progress.clone());
+        both.context().task.splits.is_connected.set(is_connected);
+        both.task().open().unwrap();
+        assert_eq!(signals(&mut both, 1), [Signal::Watermark(989)]);
+        assert_eq!(signals(&mut both, 200).contains(&Signal::Watermark(999)), overtakes);
+    }
+}

@@ -99,7 +99,7 @@ proptest! {
         }));
         let mut left: u64 = known.iter().flatten().map(|(start, end)| end - start).sum();
         let mut listings = Listings { known, backlog: Backlog { is_ordered, drains: 0 } };
-        let (mut snapshots, mut combined) = (Vec::new(), i64::MIN);
+        let (mut snapshots, mut combined, mut latest) = (Vec::new(), i64::MIN, i64::MIN);
         for (run, (tasks, turns)) in runs.iter().enumerate() {
             let mut sources = Vec::from_iter((0..*tasks).map(|subtask| {
                 let state = match run {
@@ -108,7 +108,7 @@ proptest! {
                 };
                 running_as(state, false, timed)
             }));
-            let (mut enumerator, mut latest) = (BacklogEnumerator::new(listings.clone()), i64::MIN);
+            let mut enumerator = BacklogEnumerator::new(listings.clone());
             let is_last = run + 1 == runs.len();
             for (turn, tick) in turns.iter().copied().chain(0..if is_last { 600 } else { 0 }).zip(0..) {
                 let times = step(&mut sources[turn % *tasks as usize], &mut enumerator, tick * 150);

@@ -130,7 +130,7 @@ where
     }
 }
 
-fn encoded(split: &impl Serialize) -> Result<Vec<u8>> {
+pub(super) fn encoded(split: &impl Serialize) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     encode_value(split, &mut bytes)?;
     Ok(bytes)

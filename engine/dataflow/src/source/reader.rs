@@ -13,7 +13,7 @@ use crate::key::stable_hash;
 /// A batch, the end of the splits given so far, or nothing yet (the waker is registered).
 pub type ReadBatch<T> = Poll<Option<Batch<T>>>;
 
-/// Identifies a split within a reader.
+/// Identifies a split, also after a restore: snapshots hold its watermark under this id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SplitId(pub u64);
 
@@ -94,6 +94,12 @@ pub trait SourceReader: 'static {
     /// The number of available unread records, for the `pendingRecords` metric; `None` if unknown. Called
     /// once a second, even under backpressure, and must not block.
     fn pending_records(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether the servers of all splits answer; `None` if unknown. While they do not, records may wait there,
+    /// so no split becomes idle. It is called often, and must not block.
+    fn is_connected(&self) -> Option<bool> {
         None
     }
 

@@ -13,9 +13,10 @@ use flott_schema::{Error, Result};
 
 use super::asking::Asking;
 use super::backlog::BacklogReader;
+use super::erased::encoded;
 use super::{Boundedness, GivenSplits, SourceReader, SplitQuestion, SplitRead};
 use crate::batch::{Batch, ErasedBatch};
-use crate::codec::{decode_value, encode_value};
+use crate::codec::decode_value;
 use crate::context::{OperatorContext, count};
 use crate::cut::Cut;
 use crate::element::Signal;
@@ -26,6 +27,7 @@ use crate::types::Shape;
 
 /// Name of the list state of a reader's unfinished splits; must not change.
 const SPLITS: &str = "splits";
+const WATERMARKS: &str = "watermarks.1";
 /// Interval between polls of a reader's pending record count.
 const PENDING_EVERY_MS: i64 = 1000;
 /// Maximum number of pending snapshots whose splits are kept.
@@ -34,7 +36,8 @@ const SNAPSHOTS_KEPT: usize = 16;
 /// Declares the state of a source with splits of this type.
 pub fn declare<S: DeserializeOwned + 'static>(ctx: &OperatorContext) -> Result<()> {
     let Some(state) = &ctx.state else { return Ok(()) };
-    state.list_as(SPLITS, &Shape::of::<S>().canonical_text()).map(drop)
+    state.list_as(SPLITS, &Shape::of::<S>().canonical_text())?;
+    state.list(WATERMARKS).map(drop)
 }
 
 /// The latest completed snapshot not yet reported to the reader.
@@ -74,6 +77,7 @@ pub struct SourceTask<R: SourceReader> {
     /// When to next poll the pending record count, and whether the reader reported one.
     pending_due_ms: i64,
     knows_pending: bool,
+    polled_ms: i64,
     /// The split type as text, computed lazily.
     split_type: OnceCell<String>,
 }
@@ -93,6 +97,7 @@ impl<R: SourceReader> SourceTask<R> {
             completed: Rc::default(),
             pending_due_ms: i64::MIN,
             knows_pending: false,
+            polled_ms: i64::MIN,
             split_type: OnceCell::new(),
             ctx,
         }
@@ -105,6 +110,7 @@ impl<R: SourceReader> SourceTask<R> {
 
     /// For a source whose enumerator reports its backlog.
     pub(crate) fn with_backlog(self, boundedness: Boundedness) -> Self {
+        self.ctx.task.splits.has_backlog.set(true);
         if boundedness == Boundedness::Unbounded && self.ctx.task.parallelism > 1 {
             self.ctx.task.splits.share(i64::MIN);
         }
@@ -124,18 +130,35 @@ where
     /// Snapshots the splits, positioned after the records pushed into the chain.
     fn hand_in_splits(&mut self, checkpoint: u64) -> Result<()> {
         let Some(state) = &self.ctx.state else { return Ok(()) };
+        self.ctx.task.splits.progress.replace(Some(Vec::new()));
         let splits = self.reader.snapshot();
         let mut items = self.asking.as_ref().map_or_else(Vec::new, |asking| asking.returned().to_vec());
         for split in &splits {
-            let mut item = Vec::new();
-            encode_value(split, &mut item)?;
-            items.push(item);
+            items.push(encoded(split)?);
         }
         self.handed_in.push_back((checkpoint, splits));
         if self.handed_in.len() > SNAPSHOTS_KEPT {
             self.handed_in.pop_front();
         }
         state.set_list(SPLITS, ListMode::Split, self.split_type(), items)
+    }
+
+    /// Snapshots what the chain's strategies have added while the barrier passed.
+    fn hand_in_watermarks(&mut self) -> Result<()> {
+        let progress = self.ctx.task.splits.progress.take().filter(|all| !all.is_empty());
+        let (Some(state), Some(progress)) = (&self.ctx.state, progress) else { return Ok(()) };
+        state.set_list(WATERMARKS, ListMode::Union, "", progress.iter().map(encoded).collect::<Result<_>>()?)
+    }
+
+    fn open_chain(&mut self) -> Result<()> {
+        if let Some(state) = self.ctx.state.as_ref().filter(|_| !self.ctx.task.snapshots.had_finished()) {
+            let progress =
+                state.list(WATERMARKS)?.iter().map(|item| decode_value(item)).collect::<Result<_>>()?;
+            self.ctx.task.splits.progress.replace(Some(progress));
+        }
+        self.next.open()?;
+        self.ctx.task.splits.progress.take();
+        Ok(())
     }
 
     fn split_type(&self) -> &str {
@@ -186,11 +209,12 @@ where
     R::Split: Serialize + DeserializeOwned,
 {
     fn open(&mut self) -> Result<()> {
-        self.next.open()?;
+        self.open_chain()?;
         if self.ctx.task.snapshots.had_finished() {
             self.no_more_splits = true;
             return Ok(());
         }
+        self.ctx.task.splits.are_awaited.set(self.asking.is_some() || self.reader.interleaves_splits());
         let Some(state) = &self.ctx.state else { return Ok(()) };
         self.ctx.task.snapshots.listen(self.completed.clone());
         if !state.is_restored() {
@@ -222,7 +246,11 @@ where
         {
             self.hand_in_splits(barrier.checkpoint)?;
         }
-        self.next.signal(signal)
+        let flow = self.next.signal(signal)?;
+        if flow == Flow::Done && matches!(signal, Signal::Barrier(_)) {
+            self.hand_in_watermarks()?;
+        }
+        Ok(flow)
     }
 
     fn flush(&mut self) -> Result<()> {
@@ -238,6 +266,11 @@ where
             self.pending_due_ms = now_ms.saturating_add(PENDING_EVERY_MS);
         }
         self.tell_completed()?;
+        let splits = &self.ctx.task.splits;
+        // With a watermark on each event, each record causes a poll.
+        if splits.may_idle.get() && std::mem::replace(&mut self.polled_ms, now_ms) != now_ms {
+            splits.is_connected.set(self.reader.is_connected());
+        }
         self.next.poll(now_ms, cx)
     }
 
@@ -306,7 +339,9 @@ where
     }
 
     fn add_split(&mut self, split: Option<&[u8]>) -> Result<()> {
+        let are_awaited = &self.ctx.task.splits.are_awaited;
         let Some(bytes) = split else {
+            are_awaited.set(false);
             self.no_more_splits = true;
             return Ok(());
         };
@@ -315,10 +350,12 @@ where
             let task = &self.ctx.task;
             let (split, next_ms) = backlog.answered(bytes, asking.is_idle(), task.now_ms(), &task.splits)?;
             asking.answered_on_demand(split.is_some(), next_ms);
+            are_awaited.update(|were| were && asking.is_idle() && task.splits.drained().count == 0);
             return split.map_or(Ok(()), |split| self.give(split));
         }
         let GivenSplits { splits, no_more, is_settled } = decode_value(bytes)?;
         asking.answered(splits.len(), no_more, self.ctx.task.now_ms());
+        are_awaited.update(|were| were && !is_settled && !no_more);
         let rests = is_settled && asking.is_idle() && !self.ctx.task.is_batch();
         self.ctx.task.splits.set_resting(rests);
         self.no_more_splits |= no_more;

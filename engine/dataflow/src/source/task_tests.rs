@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::task::Waker;
 
 use super::*;
+use crate::codec::encode_value;
 use crate::context::{Settings, TaskContext};
 use crate::element::Barrier;
 use crate::harness::memory::{MemoryKind, MemorySnapshot, MemoryState};

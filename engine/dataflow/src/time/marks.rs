@@ -10,11 +10,12 @@ pub(crate) struct Marks<T> {
     largest: i64,
     /// The largest watermark triggered directly by a record.
     punctuated: i64,
+    restored: i64,
 }
 
 impl<T> Marks<T> {
     pub fn new(generator: Box<dyn WatermarkGenerator<T>>) -> Self {
-        Marks { generator, largest: NO_TIMESTAMP, punctuated: i64::MIN }
+        Marks { generator, largest: NO_TIMESTAMP, punctuated: i64::MIN, restored: i64::MIN }
     }
 
     /// Observes a batch. Returns the largest watermark that records have triggered so far.
@@ -32,6 +33,10 @@ impl<T> Marks<T> {
         self.punctuated
     }
 
+    pub fn restore(&mut self, watermark: i64) {
+        self.restored = watermark;
+    }
+
     /// The current watermark; `i64::MIN` before the first.
     pub fn current(&mut self) -> i64 {
         let periodic = match self.generator.bounded_by() {
@@ -39,6 +44,6 @@ impl<T> Marks<T> {
             Some(bound) => Some(self.largest.saturating_sub(bound).saturating_sub(1)),
             None => self.generator.on_periodic(),
         };
-        periodic.unwrap_or(i64::MIN).max(self.punctuated)
+        periodic.unwrap_or(i64::MIN).max(self.punctuated).max(self.restored)
     }
 }

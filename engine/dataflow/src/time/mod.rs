@@ -6,6 +6,7 @@ pub mod aggregate;
 pub mod alignment;
 pub(crate) mod marks;
 pub(crate) mod per_split;
+pub(crate) mod progress;
 pub(crate) mod splits;
 mod strategy;
 
@@ -13,5 +14,5 @@ pub use aggregate::AggregateFunction;
 #[doc(hidden)]
 pub use splits::Splits;
 pub(crate) use splits::{Drained, Order, Unchained};
-pub(crate) use strategy::millis;
 pub use strategy::{Alignment, TimestampAssigner, WatermarkGenerator, WatermarkStrategy};
+pub(crate) use strategy::{Stored, millis};

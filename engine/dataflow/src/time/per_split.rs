@@ -66,6 +66,10 @@ impl<T: 'static> PerSplit<T> {
         self.splits.is_empty()
     }
 
+    pub fn marks(&mut self) -> impl Iterator<Item = (SplitId, &mut Marks<T>)> {
+        self.splits.iter_mut().map(|split| (split.id, &mut split.marks))
+    }
+
     fn timeout_from(&self, now_ms: i64) -> i64 {
         self.strategy.idleness_ms.map_or(i64::MAX, |timeout_ms| now_ms.saturating_add(timeout_ms))
     }

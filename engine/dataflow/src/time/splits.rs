@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
+use super::progress::Progress;
 use crate::source::SplitId;
 
 /// How far a reader's records follow event time.
@@ -58,6 +59,14 @@ pub struct Splits {
     /// By any strategy of the chain.
     pub(crate) are_declared_ordered: Cell<bool>,
     pub(crate) unchained: Cell<Option<Unchained>>,
+    pub(crate) has_backlog: Cell<bool>,
+    /// Whether the reader has yet to get the splits that it starts with.
+    pub(crate) are_awaited: Cell<bool>,
+    /// Whether a strategy has an idle timeout. Only then is `is_connected` kept up to date.
+    pub(crate) may_idle: Cell<bool>,
+    pub(crate) is_connected: Cell<Option<bool>>,
+    /// Set by a source while its chain opens, and while a barrier passes. The strategies read it, or add to it.
+    pub(crate) progress: RefCell<Option<Vec<Progress>>>,
 }
 
 impl Splits {

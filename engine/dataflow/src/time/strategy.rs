@@ -75,6 +75,15 @@ pub struct Alignment {
     pub update_interval_ms: i64,
 }
 
+/// Who restores a strategy's watermarks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stored {
+    Never,
+    /// Another job may assign other timestamps, and code cannot be compared.
+    ForItsJob,
+    ForFingerprint(u64),
+}
+
 type Make<X> = Arc<dyn Fn() -> Box<X> + Send + Sync>;
 
 /// How a stream gets timestamps and watermarks.
@@ -86,6 +95,7 @@ pub struct WatermarkStrategy<T> {
     pub(crate) alignment: Option<Alignment>,
     pub(crate) is_on_event: bool,
     pub(crate) has_ordered_splits: bool,
+    pub(crate) stored: Stored,
 }
 
 impl<T: 'static> WatermarkStrategy<T> {
@@ -97,6 +107,7 @@ impl<T: 'static> WatermarkStrategy<T> {
             alignment: None,
             is_on_event: false,
             has_ordered_splits: false,
+            stored: Stored::ForItsJob,
         }
     }
 
@@ -113,7 +124,7 @@ impl<T: 'static> WatermarkStrategy<T> {
 
     /// No watermark before the end.
     pub fn no_watermarks() -> Self {
-        Self::of(Arc::new(|| Box::new(NoWatermarks)))
+        WatermarkStrategy { stored: Stored::Never, ..Self::of(Arc::new(|| Box::new(NoWatermarks))) }
     }
 
     /// Uses a custom generator.
@@ -148,6 +159,12 @@ impl<T: 'static> WatermarkStrategy<T> {
     #[doc(hidden)]
     pub fn on_each_event(self) -> Self {
         WatermarkStrategy { is_on_event: true, ..self }
+    }
+
+    /// Lets other jobs restore the watermarks too. `fingerprint` must change whenever their meaning does.
+    #[doc(hidden)]
+    pub fn with_fingerprint(self, fingerprint: u64) -> Self {
+        WatermarkStrategy { stored: Stored::ForFingerprint(fingerprint), ..self }
     }
 
     /// Keeps the sources of `group` within `max_drift` of each other.

@@ -17,6 +17,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(1));
 /// Maximum age of a partition's end offset while a slow reader holds back its fetches.
 const END_AGE: Duration = Duration::from_secs(1);
+/// A broker whose answer is this late counts as hung. It exceeds [`END_AGE`].
+const OVERDUE: Duration = Duration::from_millis(1500);
 /// An unreadable partition is reported after this long.
 const TROUBLE: Duration = Duration::from_secs(10);
 /// How long to read from a preferred replica before checking with the leader again.
@@ -231,7 +233,7 @@ impl State {
                     partition.epoch = None;
                     partition.rest(now, "the brokers do not know it");
                     if now.saturating_duration_since(since) >= self.limits.propagation {
-                        partition.unknown_since = None;
+                        partition.unknown_since = Some(now);
                         self.news.push_back((*split, News::Gone));
                     }
                     continue;
@@ -262,6 +264,23 @@ impl State {
             one.trouble.as_ref().filter(|(since, _)| lasts(*since)).map(|(_, why)| (&one.place, why))
         });
         found.map(|(place, why)| format!("{place}: {why}"))
+    }
+
+    /// Whether a partition may have records that cannot be fetched now. A deleted one has none. Brokers answer within
+    /// `max_wait` even without records.
+    pub fn is_disconnected(&self, now: Instant, max_wait: Duration) -> bool {
+        // A partition with a full buffer is left out of its broker's requests.
+        let is_recent = |one: &&Partition| one.end_known.is_some_and(|then| now <= then + max_wait + OVERDUE);
+        let answering =
+            BTreeSet::from_iter(self.partitions.values().filter(is_recent).filter_map(Partition::broker));
+        let is_silent = |one: &Partition| match one.end_known {
+            Some(_) => one.broker().is_none_or(|broker| !answering.contains(&broker)),
+            // One that has only been paused would otherwise restart the idle timeouts with each alignment.
+            None => !self.ends.contains_key(&one.place),
+        };
+        let mut existing =
+            self.partitions.values().filter(|one| !one.is_stopped && one.unknown_since.is_none());
+        existing.any(|one| one.trouble.is_some() || is_silent(one))
     }
 
     /// The brokers that have partitions to fetch.

@@ -140,3 +140,23 @@ fn a_replica_nearby_is_read_until_it_fails() {
     world.answer(&want, Fetched::default());
     assert_eq!(world.state.in_use(), BTreeSet::from([1]));
 }
+
+#[test]
+fn a_partition_is_disconnected_unless_its_broker_answers_or_it_is_deleted() {
+    let is_disconnected = |world: &World| world.state.is_disconnected(world.now, Duration::from_millis(500));
+    let mut world = World::new();
+    for _ in 0..2 {
+        world.pass(2001);
+        assert!(is_disconnected(&world));
+        let want = world.wanted(1);
+        world.answer(&want, records(10, 0));
+        assert!(!is_disconnected(&world));
+    }
+    world.state.failed(1, world.now);
+    assert!(is_disconnected(&world));
+    for _ in 0..3 {
+        world.pass(30_000);
+        world.find(ResponseError::UnknownTopicOrPartition.code(), None);
+        assert!(!is_disconnected(&world));
+    }
+}

@@ -131,6 +131,11 @@ impl Fetcher {
     pub fn end_of(&self, partition: &TopicPartition) -> Option<i64> {
         self.0.lock().state.end_of(partition)
     }
+
+    pub fn is_disconnected(&self) -> bool {
+        let max_wait = Duration::from_millis(self.0.settings.wait_ms.max(0) as u64);
+        self.0.lock().state.is_disconnected(Instant::now(), max_wait)
+    }
 }
 
 impl Drop for Fetcher {
