@@ -399,23 +399,70 @@ impl Length for Pages {
 }
 
 impl ChunkReader for Pages {
-    type T = ReadOn;
+    type T = PageHeader;
 
-    /// Used only for page headers.
-    fn get_read(&self, start: u64) -> parquet::errors::Result<ReadOn> {
-        let head = self.pieces.read_up_to(start, PAGE_HEAD_BYTES)?;
-        match page_bytes(&head) {
-            Some(bytes) if u64::try_from(bytes).is_ok_and(|bytes| bytes > self.page_bytes_max) => {
-                Err(ParquetError::General(format!(
-                    "the page at byte {start} would have {bytes} bytes, but the limit is {}; is the file damaged?",
-                    self.page_bytes_max
-                )))
-            }
-            _ => Ok(ReadOn::new(self.pieces.clone(), start, head)),
-        }
+    fn get_read(&self, start: u64) -> parquet::errors::Result<PageHeader> {
+        Ok(PageHeader { pages: self.clone(), start, checked: None })
     }
 
     fn get_bytes(&self, start: u64, length: usize) -> parquet::errors::Result<Bytes> {
         Ok(self.pieces.read(start, length as u64)?.into())
+    }
+}
+
+/// It is checked at the first read. After a peek, the library also opens one at the page's data, which it never reads.
+pub struct PageHeader {
+    pages: Pages,
+    start: u64,
+    checked: Option<ReadOn>,
+}
+
+impl io::Read for PageHeader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let PageHeader { pages: Pages { pieces, page_bytes_max }, start, checked } = self;
+        if let Some(header) = checked {
+            return header.read(buffer);
+        }
+        let head = pieces.read_up_to(*start, PAGE_HEAD_BYTES)?;
+        match page_bytes(&head).map(u64::try_from) {
+            Some(Ok(bytes)) if bytes > *page_bytes_max => Err(io::Error::other(format!(
+                "the page at byte {start} would have {bytes} bytes, but the limit is {page_bytes_max}; is the file damaged?"
+            ))),
+            _ => checked.insert(ReadOn::new(pieces.clone(), *start, head)).read(buffer),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+
+    use arrow_array::Int64Array;
+    use parquet::arrow::ArrowWriter;
+    use parquet::file::properties::WriterProperties;
+
+    use super::*;
+
+    #[test]
+    fn the_limit_of_a_page_applies_to_its_header_and_not_to_its_values() {
+        let like_a_huge_header = i64::from_le_bytes([0x26, 0xfe, 0xff, 0xff, 0xff, 0x7f, 0, 0]);
+        let values: ArrayRef = Arc::new(Int64Array::from_value(like_a_huge_header, 10));
+        let (batch, path) =
+            (RecordBatch::try_from_iter([("a", values)]).unwrap(), tempfile::NamedTempFile::new().unwrap());
+        let properties = WriterProperties::builder().set_dictionary_enabled(false).build();
+        let mut writer = ArrowWriter::try_new(path.as_file(), batch.schema(), Some(properties)).unwrap();
+        writer.write(&batch).unwrap();
+        writer.close().unwrap();
+        let resumed = |page_bytes_max| {
+            let (length, kind) =
+                (path.as_file().metadata().unwrap().len(), Parquet { page_bytes_max, ..Parquet::default() });
+            ParquetFile::open(File::open(&path).unwrap().into(), length, kind)?
+                .batches(0, 1, 10)?
+                .next()
+                .unwrap()
+        };
+        assert_eq!(resumed(80).unwrap(), batch.slice(1, 9));
+        let refusal = resumed(79).unwrap_err().to_string();
+        assert!(refusal.contains("read: the page at byte 4 would have 80 bytes"), "{refusal}");
     }
 }
