@@ -1,7 +1,7 @@
 //! Parquet: reading and writing.
 //!
 //! Modules: the footer and its validation (`footer`), row groups (`file`), their statistics (`bounds`),
-//! columns for queries (`numbers`, and `column` for the rest), and the sink encoder (`encoder`).
+//! columns for queries (`numbers` with `page` and `runs`, and `column` for the rest), and the sink encoder (`encoder`).
 //! Used by this crate's decoder, and by job authors through [`ParquetFiles`] and [`ParquetEncoder`]. Must
 //! never trust a length read from a file.
 
@@ -12,6 +12,8 @@ mod file;
 mod footer;
 mod hive;
 mod numbers;
+mod page;
+mod runs;
 mod schema;
 
 use std::path::PathBuf;
