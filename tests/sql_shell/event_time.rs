@@ -4,10 +4,12 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
+use flott_connector_kit::Proxy;
+
 use super::sql;
 use crate::process::{Started, run};
 use crate::servers::sql::Script;
-use crate::servers::{database, kafka};
+use crate::servers::{database, kafka, mongodb, redis};
 
 const MINUTES: &str =
     "SELECT MINUTE(window_start) AS m, COUNT(*) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE)
@@ -15,6 +17,7 @@ const MINUTES: &str =
 const VERSIONS: &str = "CREATE VIEW keyed AS SELECT YEAR(ts) AS k, ts FROM t;
     CREATE VIEW v AS SELECT k, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM keyed) WHERE n = 1;";
 const AS_OF: &str = "JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.k = b.k";
+const APPEND_ONLY: &str = ", 'scan.read-changelog-as-append-only.enabled' = 'true'";
 const MONITORED: &str = ", 'source.monitor-interval' = '100 ms'";
 
 fn time(second: u32) -> String {
@@ -217,7 +220,7 @@ fn captures_keep_their_watermarks_through_restores() {
     let Some(db) = database::postgres() else { return };
     let tables = two_tables(|at| {
         db.run(&format!("CREATE TABLE t{at} (id SERIAL PRIMARY KEY, ts TIMESTAMP(3)); ALTER TABLE t{at} REPLICA IDENTITY FULL"));
-        db.cdc(&format!("t{at}")) + ", 'scan.read-changelog-as-append-only.enabled' = 'true'"
+        db.cdc(&format!("t{at}")) + APPEND_ONLY
     });
     time_goes_on_after_restores(
         |tasks| audit(&tables, "t0", tasks),
@@ -250,7 +253,7 @@ fn kafka_partitions_keep_their_watermarks_through_restores() {
 #[test]
 fn a_kafka_table_is_not_idle_while_it_connects() {
     let Some(broker) = kafka::broker() else { return };
-    let proxy = flott_connector_kit::Proxy::to(broker.address.parse().unwrap());
+    let proxy = Proxy::to(broker.address.parse().unwrap());
     let topics = [(); 2].map(|()| broker.topic("times", 1));
     let addresses = [proxy.address().to_string(), broker.address.clone()];
     let tables = two_tables(|at| {
@@ -264,6 +267,70 @@ fn a_kafka_table_is_not_idle_while_it_connects() {
     std::thread::sleep(std::time::Duration::from_secs(2));
     proxy.hold(false);
     script.wait_for("[0, 60]");
+}
+
+/// A table gets a row behind a silent proxy, while another is far ahead. Its window closes once it is really idle.
+fn an_outage_is_no_idle_time(proxy: &Proxy, options: &str, send: impl Fn(&str)) {
+    let root = tempfile::tempdir().unwrap();
+    let tables = two_tables(|at| match at {
+        0 => format!("{options}, 'scan.watermark.idle-timeout' = '5 s'"),
+        _ => format!(
+            "'connector' = 'filesystem', 'format' = 'csv', 'path' = '{}'{MONITORED}",
+            root.path().display()
+        ),
+    });
+    send(&time(1));
+    let mut script = Script::start(&(audit(&tables, "t1", 1) + " UNION ALL SELECT SECOND(ts), 0 FROM t0"));
+    script.wait_for("[1, 0]");
+    // A capture gets this row from its log.
+    send(&time(2));
+    script.wait_for("[2, 0]");
+    proxy.hold(true);
+    add(root.path(), "ahead", 1, 3000..3001);
+    send(&time(3));
+    std::thread::sleep(std::time::Duration::from_secs(7));
+    proxy.hold(false);
+    script.wait_for("[0, 3]");
+}
+
+#[test]
+fn an_outage_of_redis_is_no_idle_time() {
+    let Some(redis) = redis::start("") else { return };
+    let proxy = Proxy::to(redis.address);
+    let options = format!("'connector' = 'redis', 'url' = 'redis://{}', 'stream' = 't'", proxy.address());
+    an_outage_is_no_idle_time(&proxy, &options, |time| redis.run(&format!("XADD t * ts '{time}'")));
+}
+
+fn an_outage_of_a_capture_is_no_idle_time(db: &database::Database) {
+    let proxy = Proxy::to(db.address);
+    an_outage_is_no_idle_time(&proxy, &(db.through(proxy.address()).cdc("t") + APPEND_ONLY), |time| {
+        db.run(&format!("INSERT INTO t (ts) VALUES ('{time}')"))
+    });
+}
+
+#[test]
+fn an_outage_of_postgres_is_no_idle_time() {
+    let Some(db) = database::postgres() else { return };
+    db.run("CREATE TABLE t (id SERIAL PRIMARY KEY, ts TIMESTAMP(3)); ALTER TABLE t REPLICA IDENTITY FULL");
+    an_outage_of_a_capture_is_no_idle_time(&db);
+}
+
+#[test]
+fn an_outage_of_mysql_is_no_idle_time() {
+    let Some(db) = database::mysql() else { return };
+    db.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, ts DATETIME(3))");
+    an_outage_of_a_capture_is_no_idle_time(&db);
+}
+
+#[test]
+fn an_outage_of_mongodb_is_no_idle_time() {
+    let Some(db) = mongodb::database() else { return };
+    let proxy = Proxy::to(db.server.address);
+    an_outage_is_no_idle_time(&proxy, &(db.through(proxy.address()).cdc("t") + APPEND_ONLY), |time| {
+        db.python(&format!(
+            "import datetime as d; db.t.insert_one({{'ts': d.datetime.fromisoformat('{time}')}})"
+        ));
+    });
 }
 
 #[test]

@@ -3,13 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use derive_where::derive_where;
 use flott_dataflow::function::catch_panic;
 use flott_schema::{Error, Result};
 
 use crate::retry::{Stop, cancelled};
+
+/// A server whose answer is overdue by this much counts as unreachable.
+const OVERDUE: Duration = Duration::from_secs(1);
 
 /// The task's end. Dropping it stops the threads.
 pub struct Feed<T>(Feeder<T>);
@@ -30,11 +33,29 @@ struct State<T> {
     error: Option<Error>,
     waker: Option<Waker>,
     is_closed: bool,
+    connected_until: Option<Instant>,
+    /// Whether an outage has ended since the task last asked, and what the task was told then.
+    has_lapsed: bool,
+    seems_connected: bool,
+}
+
+impl<T> State<T> {
+    fn is_answering(&self, now: Instant) -> bool {
+        self.connected_until.is_some_and(|until| now < until)
+    }
 }
 
 impl<T: Send + 'static> Feed<T> {
     pub fn new(capacity: usize) -> Self {
-        let state = Mutex::new(State { items: VecDeque::new(), error: None, waker: None, is_closed: false });
+        let state = Mutex::new(State {
+            items: VecDeque::new(),
+            error: None,
+            waker: None,
+            is_closed: false,
+            connected_until: None,
+            has_lapsed: false,
+            seems_connected: true,
+        });
         Feed(Feeder(Arc::new(Shared { state, has_room: Condvar::new(), capacity, stop: Stop::default() })))
     }
 
@@ -45,6 +66,15 @@ impl<T: Send + 'static> Feed<T> {
         work: impl FnOnce(&Feeder<T>) -> Result<()> + Send + 'static,
     ) -> Result<()> {
         self.0.spawn(name, work)
+    }
+
+    /// Whether the server has answered all the time since the last call; `None` until a thread reports on it.
+    #[doc(hidden)]
+    pub fn is_connected(&self) -> Option<bool> {
+        let mut state = self.0.state();
+        let is_connected = state.is_answering(Instant::now()) & !std::mem::take(&mut state.has_lapsed);
+        state.seems_connected = is_connected;
+        state.connected_until.map(|_| is_connected)
     }
 
     pub fn poll(&self, cx: &mut Context<'_>) -> Result<Poll<T>> {
@@ -74,6 +104,25 @@ impl<T> Feeder<T> {
     /// Set once the task has ended.
     pub fn stop(&self) -> &Stop {
         &self.0.stop
+    }
+
+    /// Reports an answer of the server. The next is due within `interval`, even without new rows.
+    #[doc(hidden)]
+    pub fn answered(&self, interval: Duration) {
+        let (mut state, now) = (self.state(), Instant::now());
+        let has_lapsed = !state.is_answering(now);
+        state.has_lapsed |= has_lapsed;
+        state.connected_until = now.checked_add(interval.saturating_add(OVERDUE));
+        // The task's idle timeout begins when it hears of this.
+        if has_lapsed || !state.seems_connected {
+            wake(state);
+        }
+    }
+
+    /// Reports that rows may wait on the server until the next answer.
+    #[doc(hidden)]
+    pub fn disconnected(&self) {
+        self.state().connected_until = Some(Instant::now());
     }
 
     /// Waits while the task is backpressured. Fails once it has ended.
@@ -134,4 +183,22 @@ pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<
 #[doc(hidden)]
 pub fn caught(work: impl FnOnce() -> Result<()>) -> Result<()> {
     catch_panic(work).unwrap_or_else(|panic| Err(Error::internal(format!("a connector panicked: {panic}"))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_between_two_questions_is_reported_once() {
+        let (feed, interval) = (Feed::<()>::new(1), Duration::from_secs(3600));
+        assert_eq!(feed.is_connected(), None);
+        for _ in 0..2 {
+            feed.0.disconnected();
+            feed.0.answered(interval);
+            assert_eq!(feed.is_connected(), Some(false));
+            feed.0.answered(interval);
+            assert_eq!(feed.is_connected(), Some(true));
+        }
+    }
 }

@@ -109,6 +109,18 @@ impl<P: Progress> Output<P> {
         self.feeder.send(Item::Replayed)
     }
 
+    /// Reports an event or a heartbeat of the log. The tables may become idle only while those come within `interval`.
+    #[doc(hidden)]
+    pub fn answered(&self, interval: Duration) {
+        self.feeder.answered(interval);
+    }
+
+    /// Reports that the log is not being read.
+    #[doc(hidden)]
+    pub fn disconnected(&self) {
+        self.feeder.disconnected();
+    }
+
     /// Set once the task has ended. The task waits two seconds for the capture to return.
     pub fn stop(&self) -> &Stop {
         self.feeder.stop()

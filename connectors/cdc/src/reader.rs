@@ -260,6 +260,10 @@ impl<D: Database> SourceReader for Reader<D> {
         Ok(if self.progress.is_some() { Poll::Pending } else { Poll::Ready(None) })
     }
 
+    fn is_connected(&self) -> Option<bool> {
+        self.running.as_ref()?.feed.is_connected()
+    }
+
     fn cut(&self) -> Cut {
         self.cut
     }

@@ -26,8 +26,11 @@ const NO_SNAPSHOT: [i32; 6] = [2, 72, 115, 239, 246, 272];
 
 pub fn run(capture: &Capture<MongoDb>) -> Result<()> {
     let mut backoff = Backoff::new(Retry::default());
+    capture.output.disconnected();
     loop {
-        match Session::open(capture).and_then(|session| session.run(&mut backoff)) {
+        let ended = Session::open(capture).and_then(|session| session.run(&mut backoff));
+        capture.output.disconnected();
+        match ended {
             Ok(()) => return Ok(()),
             Err(error) => backoff.wait(error, capture.output.stop())?,
         }
@@ -93,6 +96,7 @@ impl<'a> Session<'a> {
             let was_open = self.stream.is_some();
             self.poll(wait)?;
             if was_open {
+                self.capture.output.answered(wait);
                 backoff.reset();
             }
         }

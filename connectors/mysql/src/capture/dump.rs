@@ -18,7 +18,7 @@ use crate::client::Connection;
 /// How often a wait looks whether the task has ended.
 const POLL: Duration = Duration::from_millis(200);
 const MOMENT: Duration = Duration::from_millis(1);
-const HEARTBEAT: Duration = Duration::from_millis(500);
+pub const HEARTBEAT: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const KEPT_BYTES: usize = 1 << 20;
 const FIRST_OFFSET: u64 = 4;

@@ -20,6 +20,7 @@ const HEALTHY: Duration = Duration::from_secs(45);
 
 pub fn run(capture: &Capture<MySql>) -> Result<()> {
     let (output, stop) = (&capture.output, capture.output.stop());
+    output.disconnected();
     // A checkpoint may have come before the server answered.
     let is_fresh = output.progress().position.is_none();
     let progress = Retry::default().run(stop, || start::start(capture))?;
@@ -31,6 +32,7 @@ pub fn run(capture: &Capture<MySql>) -> Result<()> {
     loop {
         let (before, started) = (output.progress(), Instant::now());
         let ended = session(capture);
+        output.disconnected();
         let after = output.progress();
         let has_moved =
             before.sent != after.sent || before.tables != after.tables || before.position != after.position;

@@ -88,6 +88,10 @@ pub fn read(
         }
         let bytes = stream.read(&mut parser, is_idle)?;
         let (now, waited) = (Instant::now(), std::mem::replace(&mut is_idle, bytes == 0));
+        if !is_idle {
+            // Each status asks for a reply.
+            capture.output.answered(STATUS_INTERVAL);
+        }
         if waited != is_idle {
             open(&mut stream.connection)?.set_waiting(is_idle)?;
         }

@@ -28,6 +28,7 @@ const LIMITS: [(&str, &str); 2] = [("statement_timeout", "0"), ("idle_in_transac
 const QUERIES: [(&str, &str); 3] = [("lock_timeout", "5s"), ("row_security", "off"), ("jit", "off")];
 
 pub fn run(capture: &Capture) -> Result<()> {
+    capture.output.disconnected();
     let mut session = Session::new(capture);
     let outcome = retry(&mut session);
     if let Some(name) = &session.temporary_publication {
@@ -42,6 +43,7 @@ fn retry(session: &mut Session<'_>) -> Result<()> {
     loop {
         let (before, started) = (capture.output.progress(), Instant::now());
         let outcome = session.run();
+        capture.output.disconnected();
         let after = capture.output.progress();
         if after != before || started.elapsed() > HEALTHY {
             backoff.reset();

@@ -1,5 +1,7 @@
 //! Reads the entries of one stream, and turns them into rows.
 
+use std::time::Duration;
+
 use flott_connector_base::columns::{BATCH_BYTES, Builder, Rows};
 use flott_connector_base::feed::Feeder;
 use flott_connector_base::retry::{Backoff, Retry};
@@ -14,7 +16,7 @@ use super::position::{Cursor, Extent, Id, Loss, Position};
 use crate::client::{Client, Pipeline, refused, unexpected};
 
 /// How long the server holds a wait for new entries, after which the thread looks whether its task has ended.
-const WAIT_MS: u128 = 1000;
+const WAIT: Duration = Duration::from_secs(1);
 /// Entries in the first answer, whose size decides on the next.
 const FIRST_COUNT: usize = 16;
 
@@ -50,11 +52,13 @@ impl Fetcher {
             let (extent, entries) = match self.fetch(&mut client, is_at_end) {
                 Ok(answer) => answer,
                 Err(error) => {
+                    feeder.disconnected();
                     backoff.wait(error, stop)?;
                     continue;
                 }
             };
             backoff.reset();
+            feeder.answered(WAIT);
             let before = self.cursor.position;
             self.cursor.position.check(&extent).map_or(Ok(()), |loss| self.report(loss))?;
             is_at_end = entries.len() < self.count;
@@ -75,7 +79,7 @@ impl Fetcher {
         let (stream, after) = (&*self.cursor.stream, self.cursor.position.after);
         let mut pipeline = Pipeline::new(client.is_cluster());
         if waits {
-            let time = WAIT_MS.min(self.scan.server.answer_timeout.as_millis() / 2).max(1).to_string();
+            let time = WAIT.min(self.scan.server.answer_timeout / 2).as_millis().max(1).to_string();
             let wait = ["XREAD", "COUNT", "1", "BLOCK", &time, "STREAMS", stream, &after.to_string()];
             pipeline.request(stream.as_bytes()).words(&wait);
         }

@@ -95,6 +95,13 @@ impl SourceReader for Reader {
         Ok(())
     }
 
+    fn is_connected(&self) -> Option<bool> {
+        // The thread of a paused stream waits for room, and not for its server.
+        let read = self.streams.iter().filter(|stream| !stream.is_paused);
+        // Each feed keeps an outage until it is asked.
+        Some(read.filter(|stream| stream.feed.is_connected() != Some(true)).count() == 0)
+    }
+
     fn snapshot(&self) -> Vec<Split> {
         self.streams.iter().map(|stream| Split::V1(stream.cursor.clone())).collect()
     }

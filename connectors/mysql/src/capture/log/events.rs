@@ -9,7 +9,7 @@ use flott_schema::{Error, Result};
 use super::super::binlog::event::{self, Event, Header, Operation, RowsEvent};
 use super::super::binlog::gtid::Gtid;
 use super::super::binlog::image::{Image, read_change};
-use super::super::dump::{Dump, START_ANEW, gone, malformed};
+use super::super::dump::{Dump, HEARTBEAT, START_ANEW, gone, malformed};
 use super::super::options::MySql;
 use super::super::progress::{Position, Progress, Sent, TransactionId};
 use super::super::schema::Scope;
@@ -90,13 +90,17 @@ impl<'a> Log<'a> {
         while !self.must_replan
             && (self.open.is_some() || until.0 == u64::MAX || self.position().order() < until)
         {
+            let reads_socket = !dump.has_event();
             if self.has_news
-                && !dump.has_event()
+                && reads_socket
                 && (self.last_sent.elapsed() > LINGER || !dump.has_event_soon()?)
             {
                 self.send()?;
             }
             let Some(bytes) = dump.next_event()? else { break };
+            if reads_socket {
+                self.outbox.capture.output.answered(HEARTBEAT);
+            }
             let (header, event) = event::parse(bytes).ok_or_else(|| malformed(bytes, self.position()))?;
             self.advance(header, &event)?;
             self.handle(header, event, bytes)?;
