@@ -1,7 +1,6 @@
 //! What a function sees when it runs, and the loops that build its result.
 
 use std::any::Any;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
@@ -13,9 +12,7 @@ use flott_types::{Type, ZoneId};
 
 use crate::Expr;
 use crate::columns::{Number, booleans, to_nulls};
-
-/// Patterns that come from a column and are kept compiled during a batch.
-const PATTERNS_MAX: usize = 256;
+use crate::pattern_cache::{Borrowed, Pool};
 
 /// Why a kernel failed. The program adds the expression and the row's values.
 pub(crate) struct Fault {
@@ -202,7 +199,7 @@ impl<'a> Call<'a> {
             constant: self.prepared.as_ref().and_then(|prepared| prepared.downcast_ref()),
             texts: self.columns.get(at).map(|column| column.as_string_view()),
             args: self.args,
-            compiled: HashMap::new(),
+            compiled: Borrowed::of(self.prepared.as_ref().and_then(|prepared| prepared.downcast_ref())),
         }
     }
 }
@@ -235,7 +232,9 @@ pub(crate) trait Pattern: Any + Send + Sync + Sized {
 
 /// Compiles the second argument if it is constant, so that a bad one is refused before the job starts.
 pub(crate) fn prepare<P: Pattern>(args: &[Expr]) -> Result<Prepared> {
-    let Some(text) = args.get(1).map_or(Some(P::DEFAULT), Expr::as_str) else { return Ok(None) };
+    let Some(text) = args.get(1).map_or(Some(P::DEFAULT), Expr::as_str) else {
+        return Ok(Some(Arc::new(Pool::<P>::default())));
+    };
     match P::compile(text, args) {
         Ok(pattern) => Ok(Some(Arc::new(pattern))),
         Err(reason) => Err(reason.reworded(format!("cannot use the pattern '{text}': {reason}"))),
@@ -246,7 +245,7 @@ pub(crate) struct Patterns<'a, P> {
     pub constant: Option<&'a P>,
     texts: Option<&'a arrow_array::StringViewArray>,
     args: &'a [Expr],
-    compiled: HashMap<&'a str, Option<P>>,
+    compiled: Borrowed<'a, P>,
 }
 
 impl<P: Pattern> Patterns<'_, P> {
@@ -269,9 +268,6 @@ impl<P: Pattern> Patterns<'_, P> {
 
     fn compile(&mut self, row: usize) -> Option<&P> {
         let text = self.texts.map(|texts| texts.value(row.min(texts.len() - 1)))?;
-        if self.compiled.len() > PATTERNS_MAX {
-            self.compiled.clear();
-        }
-        self.compiled.entry(text).or_insert_with(|| P::compile(text, self.args).ok()).as_ref()
+        self.compiled.cache.get(text, || P::compile(text, self.args).ok())
     }
 }

@@ -13,6 +13,7 @@ mod expr;
 mod functions;
 mod kernel;
 mod literals;
+mod pattern_cache;
 mod program;
 mod show;
 mod signature;

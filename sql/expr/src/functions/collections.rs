@@ -16,6 +16,7 @@ use flott_schema::Error;
 use flott_types::{Column, Type};
 
 use super::comparisons::has_map;
+use super::json::document::sort_positions;
 use super::{Function, form, function};
 use crate::bind::forms;
 use crate::columns::broadcast;
@@ -23,6 +24,9 @@ use crate::kernel::{Call, Cell, Output};
 use crate::typing::{coerce, unify};
 use crate::views::{COLUMN_BYTES_MAX, COLUMN_TOO_LARGE, check_length};
 use crate::{Expr, common_type};
+
+/// From so many items and rows, a constant collection is sorted before it is searched.
+const SORTED_MIN: usize = 24;
 
 pub(super) const ITEMS_MAX: usize = 1 << 26;
 pub(super) const TOO_MANY_ITEMS: &str =
@@ -293,8 +297,20 @@ fn with_sorted_maps(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
 
 fn finder<'a>(call: &Call<'a>) -> Result<impl Fn(usize) -> Option<usize> + use<'a>, ArrowError> {
     let (items, mask) = (Items::of(&call.columns[0]), call.mask(1));
+    let mut sorted = Vec::new();
+    if call.columns[0].len() == 1 && items.range(0).len().min(call.rows) >= SORTED_MIN {
+        let order = order(&items.columns[0], &items.columns[0])?;
+        sorted.extend(items.range(0).map(|at| at as u32));
+        sort_positions(&mut sorted, &|a, b| order(a as usize, b as usize).then(a.cmp(&b)));
+    }
     let order = order(&items.columns[0], &call.columns[1])?;
-    Ok(move |row| items.range(row).position(|at| order(at, row & mask).is_eq()))
+    Ok(move |row| {
+        if sorted.is_empty() {
+            return items.range(row).position(|at| order(at, row & mask).is_eq());
+        }
+        let at = *sorted.get(sorted.partition_point(|at| order(*at as usize, row & mask).is_lt()))? as usize;
+        order(at, row & mask).is_eq().then(|| at - items.range(0).start)
+    })
 }
 
 fn array(call: &Call) -> Output {

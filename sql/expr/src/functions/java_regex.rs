@@ -11,6 +11,7 @@ use regex::{CaptureLocations, Regex};
 use regex_syntax::hir::{Hir, HirKind};
 
 use super::backtracker::{Backtracker, Scratch};
+use super::class_pattern::ClassPattern;
 use super::search::{self, BLOCK_BYTES};
 use crate::Expr;
 use crate::kernel::Pattern;
@@ -27,6 +28,7 @@ pub(super) struct JavaRegex {
     quick: Option<Backtracker>,
     /// Set if it matches only this text.
     literal: Option<Box<[u8]>>,
+    class: Option<ClassPattern>,
     pub key_value: Option<KeyValue>,
 }
 
@@ -60,11 +62,12 @@ impl Pattern for JavaRegex {
         let hir = linear.as_ref().and_then(|_| regex_syntax::parse(&plain).ok());
         let groups = linear.as_ref().map(Regex::captures_len).filter(|groups| *groups > 1);
         let quick = hir.as_ref().zip(groups).and_then(|(hir, groups)| Backtracker::new(hir, groups));
+        let class = hir.as_ref().filter(|_| backtracking.is_none()).and_then(ClassPattern::of);
         let literal = match hir.map(Hir::into_kind) {
             Some(HirKind::Literal(literal)) if backtracking.is_none() => Some(literal.0),
             _ => None,
         };
-        Ok(JavaRegex { linear, backtracking, quick, literal, key_value })
+        Ok(JavaRegex { linear, backtracking, quick, literal, class, key_value })
     }
 }
 
@@ -116,6 +119,9 @@ impl JavaRegex {
         from: usize,
         groups: Option<&mut Groups>,
     ) -> Result<Option<Range<usize>>, &'static str> {
+        if let (Some(class), None) = (&self.class, &groups) {
+            return Ok(class.find(text, from));
+        }
         let rest = &text.as_bytes()[from..];
         if let (Some(literal), None) = (&self.literal, &groups)
             && (literal.len() == 1 || rest.len() <= BLOCK_BYTES)
@@ -139,11 +145,12 @@ impl JavaRegex {
             groups.ranges.extend((0..scratch.len()).map(|at| scratch.get(at).map(|(start, end)| start..end)));
             return Ok(found.map(|found| found.range()));
         }
-        let found = self
-            .backtracking
-            .as_ref()
-            .map_or(Ok(None), |regex| regex.captures_from_pos(text, from).map_err(|_| TOO_SLOW))?;
-        if let (Some(found), Some(groups)) = (&found, groups) {
+        let Some(regex) = &self.backtracking else { return Ok(None) };
+        let Some(groups) = groups else {
+            return Ok(regex.find_from_pos(text, from).map_err(|_| TOO_SLOW)?.map(|found| found.range()));
+        };
+        let found = regex.captures_from_pos(text, from).map_err(|_| TOO_SLOW)?;
+        if let Some(found) = &found {
             groups.ranges.clear();
             groups.ranges.extend(found.iter().map(|group| group.map(|group| group.range())));
         }

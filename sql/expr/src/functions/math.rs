@@ -206,15 +206,20 @@ fn round(call: &Call, is_half_up: bool) -> Output {
         let (value, mut text) = (call.number::<f64>(0), String::new());
         let is_double = *call.ty == Type::Double;
         let fits = |value: &f64| if is_double { value.is_finite() } else { (*value as f32).is_finite() };
-        return call.numbers(|row| match shortest_digits(value(row), &mut text) {
-            Some((digits, scale)) if scale > places(row) => {
-                text.clear();
-                write_integer(shorten(digits.into(), scale - places(row)) as i64, &mut text);
-                text.push('e');
-                write_integer(-places(row), &mut text);
-                text.parse::<f64>().ok().filter(fits).ok_or(reason).map(Some)
+        return call.numbers(|row| {
+            if let Some(unscaled) = clearly_rounded(value(row), places(row), is_half_up) {
+                return Ok(Some(unscaled as f64 / power(places(row) as u8) as i64 as f64));
             }
-            _ => Ok(Some(value(row) + 0.0)),
+            match shortest_digits(value(row), &mut text) {
+                Some((digits, scale)) if scale > places(row) => {
+                    text.clear();
+                    write_integer(shorten(digits.into(), scale - places(row)) as i64, &mut text);
+                    text.push('e');
+                    write_integer(-places(row), &mut text);
+                    text.parse::<f64>().ok().filter(fits).ok_or(reason).map(Some)
+                }
+                _ => Ok(Some(value(row) + 0.0)),
+            }
         });
     }
     let (value, fits) = (call.number::<i128>(0), fits(call.ty));
@@ -224,6 +229,17 @@ fn round(call: &Call, is_half_up: bool) -> Output {
         let rounded = shorten(value(row), from - places).checked_mul(power((to - places).min(38) as u8));
         rounded.filter(fits).ok_or(reason).map(Some)
     })
+}
+
+/// The digits of a double up to so many places, unless it lies so near a boundary that its decimal text must decide.
+#[inline]
+pub(super) fn clearly_rounded(value: f64, places: i64, is_half_up: bool) -> Option<i64> {
+    (0..=15).contains(&places).then_some(())?;
+    let scaled = value.abs() * power(places as u8) as i64 as f64 + if is_half_up { 0.5 } else { 0.0 };
+    let whole = scaled as i64;
+    // Below 2^40, the scaled text is less than 2^-11 away.
+    (whole < 1 << 40 && (0.001..0.999).contains(&(scaled - whole as f64)))
+        .then(|| if value < 0.0 { -whole } else { whole })
 }
 
 /// A finite double as digits and a scale.

@@ -6,6 +6,7 @@ mod backtracker;
 mod bitmaps;
 pub(crate) mod cast;
 mod charsets;
+mod class_pattern;
 mod collections;
 mod comparisons;
 mod conditionals;

@@ -38,6 +38,40 @@ proptest! {
     }
 
     #[test]
+    fn one_class_matches_as_in_the_engine(
+        pattern in r"(\(\?i\))?(\\[dDsSwW]|\.|\[\^?[k1ö ]{2}\])(|\+|\+\?|\*)",
+        texts in vec("[akK\u{212a}1 ö\u{80}中\n]{0,10}", 50),
+    ) {
+        let table = Table::of_texts(texts);
+        let replace = |pattern| table.values(&format!("REGEXP_REPLACE(s, '{pattern}', '-')"));
+        prop_assert_eq!(replace(format!("({pattern})")), replace(pattern));
+    }
+
+    #[test]
+    fn doubles_round_as_their_text(texts in vec(r"-?[0-9]{1,13}\.[0459]{0,8}|-?[01]\.[0-9]{0,4}(5|49{12,16}|9{12,16})", 200), places in 0..7) {
+        let (table, double) = (Table::of_texts(texts), "CAST(s AS DOUBLE)");
+        let text = format!("CAST({double} AS STRING)");
+        let cast = |value| table.values(&format!("TRY_CAST({value} AS DECIMAL(10, {places}))"));
+        prop_assert_eq!(cast(double), cast(&text));
+        for name in ["ROUND", "TRUNCATE"] {
+            let exact = format!("CAST(CAST({name}(CAST({text} AS DECIMAL(38, 22)), {places}) AS STRING) AS DOUBLE)");
+            prop_assert_eq!(table.values(&format!("{name}({double}, {places})")), table.values(&exact));
+        }
+    }
+
+    #[test]
+    fn a_long_constant_array_gives_its_first_match(items in vec(prop::option::of("[a-f]{0,2}"), 20..60), texts in vec(prop::option::of("[a-g]{0,2}"), 50)) {
+        let array = Vec::from_iter(items.iter().map(|item| item.as_ref().map_or("NULL".into(), |item| format!("'{item}'")))).join(", ");
+        let table = Table::of_texts(texts.clone());
+        let [contains, positions] = ["CONTAINS", "POSITION"].map(|name| table.values(&format!("CAST(ARRAY_{name}(ARRAY[{array}], s) AS INT)")));
+        for (row, text) in texts.iter().enumerate() {
+            let position = items.iter().position(|item| item == text).map_or(0, |at| at + 1);
+            prop_assert_eq!(&contains[row], &position.min(1).to_string());
+            prop_assert_eq!(&positions[row], &text.as_ref().map_or("NULL".into(), |_| position.to_string()));
+        }
+    }
+
+    #[test]
     fn the_key_value_shortcut_agrees_with_the_engine(
         pattern in r"(|\^|\[&=\]|\(\?:&\|\^\)|\\W)(a=|aa|&a)\((\[\^&\]|\\d|\.)[*+]\)",
         texts in vec("(a|a=|&|1|ö|\n){0,10}", 100),
