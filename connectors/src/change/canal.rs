@@ -5,15 +5,15 @@ use serde::Serialize;
 use flott_schema::Result;
 
 use super::event::{Event, Partial, TableText, text, time, unknown};
-use super::members::fields;
+use super::members::Shortcut;
 use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
 
 /// Reads a change; `None` if it is not a row change.
-pub fn read(message: &str) -> Result<Option<Event<'_>>, Undecodable> {
+pub fn read<'a>(message: &'a str, shortcut: &mut impl Shortcut) -> Result<Option<Event<'a>>, Undecodable> {
     let names = ["data", "old", "type", "database", "table", "es", "ts"];
-    let [data, old, kind, database, table, changed, written] = fields(message, names)?;
+    let [data, old, kind, database, table, changed, written] = shortcut.fields(message, names)?;
     let kind = text(kind)?;
     let is_drop = kind == "ERASE";
     let (operation, before, after) = match &*kind {

@@ -5,16 +5,16 @@ use serde::Serialize;
 use flott_schema::Result;
 
 use super::event::{Event, Partial, TableText, text, unknown};
-use super::members::fields;
+use super::members::Shortcut;
 use super::times::{parse_utc, utc_text};
 use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
 
 /// Reads a change.
-pub fn read(message: &str) -> Result<Option<Event<'_>>, Undecodable> {
+pub fn read<'a>(message: &'a str, shortcut: &mut impl Shortcut) -> Result<Option<Event<'a>>, Undecodable> {
     let names = ["before", "after", "op_type", "op_ts", "table"];
-    let [before, after, kind, time, table] = fields(message, names)?;
+    let [before, after, kind, time, table] = shortcut.fields(message, names)?;
     let name = text(table)?;
     // The name is qualified by the owner, optionally preceded by the pluggable database.
     let mut parts = name.rsplitn(3, '.').map(|part| part.to_string().into());

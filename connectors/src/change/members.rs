@@ -88,6 +88,29 @@ pub fn fields<'a, const N: usize>(
     members.end().map(|()| found)
 }
 
+/// A quicker way to the [`fields`] of a tool's messages, which gets the same names each time.
+pub trait Shortcut {
+    /// Fills `found` and returns true, or leaves the object to [`fields`].
+    fn cut<'a>(&mut self, object: &'a str, names: &[&str], found: &mut [Option<&'a str>]) -> bool;
+
+    /// Gives what [`fields`] does.
+    #[inline]
+    fn fields<'a, const N: usize>(
+        &mut self,
+        object: &'a str,
+        names: [&str; N],
+    ) -> Result<[Option<&'a str>; N], Undecodable> {
+        let mut found = [None; N];
+        if self.cut(object, &names, &mut found) { Ok(found) } else { fields(object, names) }
+    }
+}
+
+impl Shortcut for () {
+    fn cut<'a>(&mut self, _object: &'a str, _names: &[&str], _found: &mut [Option<&'a str>]) -> bool {
+        false
+    }
+}
+
 #[cold]
 fn cut_short() -> Undecodable {
     Undecodable("it is not JSON, or is truncated".into())

@@ -37,7 +37,7 @@ pub mod untyped {
     pub use super::bytes::from_base64;
     pub use super::columns::{Columns, Kind, nested};
     pub use super::event::{Event, NO_FIELD, missing};
-    pub use super::members::fields;
+    pub use super::members::{Shortcut, fields};
     pub use super::row::Row;
     pub use super::tool::{Events, Tool};
     pub use super::value::Value;

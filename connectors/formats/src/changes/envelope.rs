@@ -7,6 +7,9 @@ use crate::columns::Rows;
 use crate::json::Json;
 use crate::quick::{General, Quick};
 
+const BEFORE_SCHEMA: &str = r#"{"schema":"#;
+const BEFORE_PAYLOAD: &str = r#","payload":"#;
+
 /// What the last message that the general decoder read had around its change.
 #[derive(Clone, Default)]
 pub struct Envelope {
@@ -18,9 +21,9 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// Appends the rows of a message and returns true, or prepares `rows` for the general decoder.
+    /// Appends the rows of a message and returns its payload, or prepares `rows` for the general decoder.
     #[inline]
-    pub fn read(&mut self, json: &mut Json, message: &str, rows: &mut Rows) -> bool {
+    pub fn read<'a>(&mut self, json: &mut Json, message: &'a str, rows: &mut Rows) -> Option<&'a str> {
         let Envelope { quick, start, columns, is_special } = self;
         let change = match start.as_deref() {
             None => None,
@@ -32,17 +35,22 @@ impl Envelope {
             is_special,
         };
         if change.is_some_and(|change| quick.debezium(json, change, rows, &general)) {
-            return true;
+            return change;
         }
         rows.row.align();
-        false
+        None
+    }
+
+    /// The schema of the messages that [`Self::read`] takes.
+    pub fn schema(&self) -> Option<&str> {
+        self.start.as_ref()?.strip_prefix(BEFORE_SCHEMA)?.strip_suffix(BEFORE_PAYLOAD)
     }
 
     /// Takes note of a message with this schema, from which `columns` follow.
     pub fn learn(&mut self, message: &str, schema: Option<&str>, columns: &Columns, rows: &Rows) {
         let len = match schema {
             None => Some(0),
-            Some(schema) => [r#"{"schema":"#, schema, r#","payload":"#]
+            Some(schema) => [BEFORE_SCHEMA, schema, BEFORE_PAYLOAD]
                 .into_iter()
                 .try_fold(message, str::strip_prefix)
                 .map(|rest| message.len() - rest.len()),

@@ -1,11 +1,15 @@
 //! The metadata of changes, with Flink's keys.
 
-use flott_connectors::change::untyped::{Event, Tool, fields};
+use flott_connectors::change::untyped::{Shortcut, Tool};
 use flott_connectors::json::Parser;
 use flott_types::{Type, ZoneId, text};
 
 use crate::columns::Builder;
 use crate::json::Json;
+use crate::quick::{Outline, Outlined};
+
+/// The most keys that one tool has.
+const KEYS_MAX: usize = 7;
 
 /// A key, its path in the message, and how it is written.
 pub type Metadata = (&'static str, &'static [&'static str], Form);
@@ -57,19 +61,71 @@ pub fn of(tool: Tool) -> &'static [Metadata] {
     }
 }
 
-/// Appends nothing if the message lacks it.
-pub fn read(
-    (_, path, form): &Metadata,
-    event: &Event<'_>,
-    json: &mut Json,
-    zone: ZoneId,
-    column: &mut Builder,
-) -> Result<(), String> {
-    let mut value = if matches!(form, Form::Schema) { event.schema } else { Some(event.body) };
-    for name in *path {
-        [value] = fields(value.unwrap_or("{}"), [name]).map_err(|why| why.0)?;
+/// Finds the wanted metadata in one pass over a message, and one over Debezium's `source`.
+#[derive(Clone, Default)]
+pub struct Finder {
+    /// For each column, with the depth of its value and its place among the `names` there.
+    columns: Vec<(Metadata, usize, usize)>,
+    names: [[&'static str; KEYS_MAX]; 2],
+    /// The place of the member with the inner names.
+    inner: Option<usize>,
+    outlines: [Outline; 2],
+}
+
+/// The schema of a message, and its members at both depths.
+pub type Found<'a> = (Option<&'a str>, [[Option<&'a str>; KEYS_MAX]; 2]);
+
+impl Finder {
+    pub fn new(all: &[Metadata]) -> Self {
+        let mut finder = Finder::default();
+        for &metadata in all {
+            let mut place = None;
+            for (names, name) in finder.names.iter_mut().zip(metadata.1) {
+                let at = names.iter().take_while(|own| !own.is_empty() && *own != name).count();
+                names[at] = name;
+                finder.inner = place.replace(at).or(finder.inner);
+            }
+            finder.columns.push((metadata, metadata.1.len().saturating_sub(1), place.unwrap_or(0)));
+        }
+        finder
     }
-    let Some(value) = value else { return Ok(()) };
+
+    pub fn find<'a>(
+        &mut self,
+        body: &'a str,
+        schema: Option<&'a str>,
+        json: &mut Json,
+        is_quick: bool,
+    ) -> Result<Found<'a>, String> {
+        let mut members = |depth: usize, object| {
+            let mut shortcut = Outlined(is_quick.then_some(&mut self.outlines[depth]), json);
+            shortcut.fields(object, self.names[depth]).map_err(|why| format!("metadata: {}", why.0))
+        };
+        let outer = members(0, body)?;
+        let inner = self.inner.and_then(|at| outer[at]).map(|object| members(1, object)).transpose()?;
+        Ok((schema, [outer, inner.unwrap_or_default()]))
+    }
+
+    /// Appends a value to each column.
+    pub fn append(
+        &self,
+        (schema, members): &Found<'_>,
+        json: &mut Json,
+        zone: ZoneId,
+        columns: &mut [Builder],
+    ) -> Result<(), String> {
+        for (((key, _, form), depth, at), column) in self.columns.iter().zip(columns) {
+            match if matches!(form, Form::Schema) { *schema } else { members[*depth][*at] } {
+                Some(value) => read(value, *form, json, zone, column)
+                    .map_err(|why| format!("metadata '{key}': {why}"))?,
+                None => column.null(),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn read(value: &str, form: Form, json: &mut Json, zone: ZoneId, column: &mut Builder) -> Result<(), String> {
     let appended = match form {
         Form::Value | Form::Schema => return json.value(&mut Parser::new(value), column),
         Form::Epoch(unit_ms) => {

@@ -17,16 +17,20 @@ use flott_types::{Column, Type, ZoneId};
 use regex::Regex;
 
 use self::envelope::Envelope;
-use self::metadata::Metadata;
+use self::metadata::{Finder, Metadata};
+use self::values::Images;
 use super::Declared;
 use super::json::Json;
 use crate::columns::{Cells, Rows};
+use crate::quick::{Outline, Outlined};
 
 #[derive(Clone)]
 pub struct Changes {
     pub json: Json,
     /// One for each metadata column of the rows.
     pub wanted: Vec<Metadata>,
+    /// Made from them at the first message.
+    finder: Option<Box<Finder>>,
     tool: Tool,
     events: Events,
     zone: ZoneId,
@@ -38,6 +42,8 @@ pub struct Changes {
     filters: [Option<Regex>; 2],
     /// Set for Debezium.
     envelope: Option<Box<Envelope>>,
+    /// Set for the other tools.
+    quick: Option<Box<(Outline, Images)>>,
 }
 
 impl Changes {
@@ -83,12 +89,14 @@ impl Changes {
         Ok(Changes {
             json: super::json::declared(format)?,
             wanted: Vec::new(),
+            finder: None,
             tool,
             events,
             zone: format.zone,
             is_keyed: format.is_keyed,
             frames,
             filters,
+            quick: envelope.is_none().then(Box::default),
             envelope,
         })
     }
@@ -99,19 +107,48 @@ impl Changes {
 
     #[inline]
     pub fn decode(&mut self, message: &str, rows: &mut Rows) -> Result<(), String> {
-        if self.decode_usual(message, rows) { Ok(()) } else { self.decode_any(message, rows) }
+        if self.decode_usual(message, rows) { Ok(()) } else { self.decode_any(message, rows, true) }
     }
 
     /// Appends the rows of a message and returns true, or leaves it to [`Self::decode_any`].
     #[inline]
     pub(crate) fn decode_usual(&mut self, message: &str, rows: &mut Rows) -> bool {
-        let envelope = self.envelope.as_mut().filter(|_| self.wanted.is_empty());
-        envelope.is_some_and(|envelope| envelope.read(&mut self.json, message, rows))
+        let len = rows.len();
+        let payload =
+            self.envelope.as_mut().and_then(|envelope| envelope.read(&mut self.json, message, rows));
+        payload.is_some_and(|payload| self.wanted.is_empty() || self.add_metadata(payload, rows, len))
     }
 
-    pub(crate) fn decode_any(&mut self, message: &str, rows: &mut Rows) -> Result<(), String> {
-        let Changes { json, wanted, tool, events, zone, is_keyed, filters, envelope, .. } = self;
-        let Some((event, columns)) = events.read(message).map_err(|why| explained(why, message))? else {
+    /// Completes the rows from `first` on, or takes them back.
+    #[inline(never)]
+    fn add_metadata(&mut self, payload: &str, rows: &mut Rows, first: usize) -> bool {
+        let Changes { json, wanted, finder, zone, envelope, .. } = self;
+        let finder = finder.get_or_insert_with(|| Finder::new(wanted).into());
+        let added = finder
+            .find(payload, envelope.as_deref().and_then(Envelope::schema), json, true)
+            .and_then(|found| {
+                (first..rows.len()).try_for_each(|_| finder.append(&found, json, *zone, &mut rows.metadata))
+            });
+        if added.is_err() {
+            rows.truncate(first);
+            rows.row.align();
+        }
+        added.is_ok()
+    }
+
+    /// With `is_quick`, each part of the message tries the quick way first.
+    pub(crate) fn decode_any(
+        &mut self,
+        message: &str,
+        rows: &mut Rows,
+        is_quick: bool,
+    ) -> Result<(), String> {
+        let Changes { json, wanted, finder, tool, events, zone, is_keyed, filters, envelope, quick, .. } =
+            self;
+        let quick = quick.as_deref_mut().filter(|_| is_quick);
+        let (outline, mut images) = quick.map(|(outline, images)| (outline, images)).unzip();
+        let event = events.read_by(message, &mut Outlined(outline, json));
+        let Some((event, columns)) = event.map_err(|why| explained(why, message))? else {
             return Ok(());
         };
         if let Some(envelope) = envelope {
@@ -121,11 +158,16 @@ impl Changes {
         if names.any(|(filter, name)| filter.as_ref().is_some_and(|filter| !filter.is_match(name))) {
             return Ok(());
         }
+        let finder = finder.get_or_insert_with(|| Finder::new(wanted).into());
+        let found = (!wanted.is_empty())
+            .then(|| finder.find(event.body, event.schema, json, is_quick))
+            .transpose()?;
         let mut add = |kind, row: Row<'_>| {
-            values::read_row(json, *tool, row, &mut rows.row).map_err(Undecodable)?;
-            for (metadata, column) in wanted.iter().zip(&mut rows.metadata) {
-                metadata::read(metadata, &event, json, *zone, column)
-                    .map_err(|why| Undecodable(format!("metadata '{}': {why}", metadata.0)))?;
+            if !images.as_mut().is_some_and(|images| images.read(json, row, rows)) {
+                values::read_row(json, *tool, row, &mut rows.row).map_err(Undecodable)?;
+            }
+            if let Some(found) = &found {
+                finder.append(found, json, *zone, &mut rows.metadata).map_err(Undecodable)?;
             }
             rows.close(kind);
             Ok(())

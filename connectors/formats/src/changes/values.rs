@@ -8,8 +8,9 @@ use flott_connectors::change::untyped::{Columns, Kind, Row, Tool, Value, from_ba
 use flott_connectors::json::Parser;
 use flott_types::Type;
 
-use crate::columns::Builder;
+use crate::columns::{Builder, Rows};
 use crate::json::{Json, parse};
+use crate::quick::{General, Quick};
 
 const DAY_SECONDS: i64 = 86_400;
 /// The years 0 to 9999.
@@ -23,6 +24,27 @@ pub fn read_row(json: &mut Json, tool: Tool, image: Row<'_>, row: &mut Builder) 
             read(json, parser, column, is_debezium.then_some((image, name)))
         })
     })
+}
+
+/// The quick way to [`read_row`], for all tools but Debezium.
+#[derive(Clone, Default)]
+pub struct Images {
+    quick: Quick,
+    /// The items of an array are plain JSON, unlike columns.
+    is_array: Vec<bool>,
+}
+
+impl Images {
+    pub fn read(&mut self, json: &mut Json, image: Row<'_>, rows: &mut Rows) -> bool {
+        if self.is_array.is_empty() {
+            self.is_array.extend(rows.row.children.iter().map(|column| matches!(column.ty, Type::Array(_))));
+        }
+        let general = General {
+            read: &|json, parser, column, _| read(json, parser, column, None),
+            is_special: &self.is_array,
+        };
+        self.quick.image(json, image, rows, &general)
+    }
 }
 
 /// Reads a column of Debezium's, in a message with these kinds of columns.

@@ -1,7 +1,8 @@
-//! Reads an object of JSON into a row, or the usual envelope of Debezium into its rows.
+//! Reads an object of JSON into a row, the usual envelope of Debezium into its rows, and others into their members.
 
 use flott_connector_base::columns::digits::loses_digits;
 use flott_connector_base::json::is_literal;
+use flott_connectors::change::untyped::{Row, Shortcut};
 use flott_connectors::json::Parser;
 use flott_dataflow::columnar::RowKind;
 use flott_types::Type;
@@ -31,6 +32,8 @@ const PLAIN: &General<'static> =
 #[derive(Clone)]
 pub struct Quick {
     shape: Shape,
+    /// For the changed columns of an image.
+    changed: Shape,
     envelope: [String; 5],
     scalars: Scalars,
     room: usize,
@@ -39,8 +42,8 @@ pub struct Quick {
 
 impl Default for Quick {
     fn default() -> Self {
-        let (shape, scalars, scratch) = Default::default();
-        Quick { shape, envelope: ENVELOPE.map(String::from), scalars, room: STEPS_MAX, scratch }
+        let (shape, changed, scalars, scratch) = Default::default();
+        Quick { shape, changed, envelope: ENVELOPE.map(String::from), scalars, room: STEPS_MAX, scratch }
     }
 }
 
@@ -66,14 +69,29 @@ impl Quick {
         let (Quick { shape, scalars, room, scratch, .. }, len) = (self, rows.len());
         let is_strict = json.settings.needs_all_fields;
         let mut walk = Walk { text, json, scalars, room, scratch };
-        let end = if is_strict { None } else { walk.row(shape, 0, &mut rows.row, PLAIN) };
+        let end = if is_strict { None } else { walk.row::<false>(shape, 0, &mut rows.row, PLAIN) };
         rows.kinds.push(RowKind::Insert);
         end.is_some_and(|end| past_blanks(text.as_bytes(), end) == text.len()) || give_up(rows, len)
     }
 
+    /// Like [`Self::row`] for an image of a change, but leaves the row open.
+    pub fn image(&mut self, json: &mut Json, image: Row<'_>, rows: &mut Rows, general: &General<'_>) -> bool {
+        let (Quick { shape, changed, scalars, room, scratch, .. }, len) = (self, rows.len());
+        let is_strict = json.settings.needs_all_fields;
+        let mut read = |text: &str, shape: &mut Shape| {
+            Walk { text, json, scalars, room, scratch }.row::<true>(shape, 0, &mut rows.row, general)
+                == Some(text.len())
+        };
+        if is_strict || !read(image.whole, shape) || image.changed.is_some_and(|text| !read(text, changed)) {
+            return give_up(rows, len);
+        }
+        rows.row.align();
+        true
+    }
+
     /// Like [`Self::row`], for a change or the payload of one. `general` reads the columns of the table.
     pub fn debezium(&mut self, json: &mut Json, text: &str, rows: &mut Rows, general: &General<'_>) -> bool {
-        let (Quick { shape, envelope, scalars, room, scratch }, len) = (self, rows.len());
+        let (Quick { shape, envelope, scalars, room, scratch, .. }, len) = (self, rows.len());
         let (mut walk, bytes) = (Walk { text, json, scalars, room, scratch }, text.as_bytes());
         // Whether `before` and `after` have come, and with a row.
         let (mut images, mut operation) = ([None; 2], None);
@@ -84,7 +102,12 @@ impl Quick {
                 Some(side @ 0..=1) if images[side..].iter().all(Option::is_none) => {
                     if *images[side].insert(!bytes[at..].starts_with(b"null")) {
                         rows.kinds.push(RowKind::Insert);
-                        return walk.row(found.inner?.get_or_insert_default(), at, &mut rows.row, general);
+                        return walk.row::<false>(
+                            found.inner?.get_or_insert_default(),
+                            at,
+                            &mut rows.row,
+                            general,
+                        );
                     }
                     Some(at + 4)
                 }
@@ -106,6 +129,35 @@ impl Quick {
             _ => return give_up(rows, len),
         }
         true
+    }
+}
+
+/// What a decoder has learnt of the objects whose members it only locates.
+#[derive(Clone, Default)]
+pub struct Outline {
+    quick: Quick,
+    names: Vec<String>,
+}
+
+/// Without an outline it takes no shortcut.
+pub struct Outlined<'a>(pub Option<&'a mut Outline>, pub &'a mut Json);
+
+impl Shortcut for Outlined<'_> {
+    fn cut<'a>(&mut self, text: &'a str, wanted: &[&str], members: &mut [Option<&'a str>]) -> bool {
+        let Outlined(Some(Outline { quick, names }), json) = self else { return false };
+        if names.is_empty() {
+            names.extend(wanted.iter().map(|name| name.to_string()));
+        }
+        let Quick { shape, scalars, room, scratch, .. } = quick;
+        let (mut walk, bytes) = (Walk { text, json, scalars, room, scratch }, text.as_bytes());
+        let end = shape.members((bytes, 0), names, (&mut walk, |walk| walk.room), |walk, found| {
+            let (known, at, end) = (found.known, found.at, walk.skip(found, 0)?);
+            if let Some(known) = known {
+                members[known] = Some(text.get(past_blanks(bytes, at)..end)?).filter(|raw| *raw != "null");
+            }
+            Some(end)
+        });
+        end.is_some_and(|end| past_blanks(bytes, end) == text.len())
     }
 }
 
@@ -153,7 +205,8 @@ fn give_up(rows: &mut Rows, len: usize) -> bool {
 }
 
 impl Walk<'_> {
-    fn row(
+    /// With `STAYS_OPEN`, it replaces the values that the open row has, and the caller closes it.
+    fn row<const STAYS_OPEN: bool>(
         &mut self,
         shape: &mut Shape,
         at: usize,
@@ -169,6 +222,9 @@ impl Walk<'_> {
             #[inline(always)]
             |walk, found| match found.known.and_then(|at| Some((at, children.get_mut(at)?))) {
                 Some((at, column)) if !matches!(column.ty, Type::Null) => {
+                    if STAYS_OPEN && column.len() > len {
+                        column.truncate(len);
+                    }
                     // A name that comes twice.
                     (column.len() <= len).then_some(())?;
                     let start = found.at;
@@ -186,7 +242,9 @@ impl Walk<'_> {
                 _ => walk.skip(found, 0),
             },
         )?;
-        row.close_sparse();
+        if !STAYS_OPEN {
+            row.close_sparse();
+        }
         Some(end)
     }
 
@@ -210,7 +268,7 @@ impl Walk<'_> {
         } else if let (b'{' | b'[', Some(inner)) = (first, found.inner) {
             match (first, &column.ty) {
                 (b'{', Type::Row(_)) if !column.ty.is_variant() => {
-                    return Ok(self.row(inner.get_or_insert_default(), at, column, PLAIN));
+                    return Ok(self.row::<false>(inner.get_or_insert_default(), at, column, PLAIN));
                 }
                 (b'{', Type::Map(key, _)) if **key == Type::String => {
                     return Ok(self.collection(inner, at, column, (field.0, PLAIN)));

@@ -9,6 +9,6 @@ mod shape;
 mod tests;
 mod values;
 
-pub use json::{General, Quick};
+pub use json::{General, Outline, Outlined, Quick};
 pub use search::{CHUNK, bits_of, find};
 pub use values::Scalars;

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
-use crate::columns::Rows;
+use crate::columns::{Builder, Rows};
 use crate::kit::{Table, row};
 use crate::{Blocks, Decoder, Format};
 
@@ -110,6 +110,22 @@ fn change() -> impl Strategy<Value = String> {
     })
 }
 
+/// One message that Canal, Maxwell and GoldenGate all understand.
+fn change_of_others() -> impl Strategy<Value = String> {
+    let kind = select(&["INSERT", "UPDATE", "UPDATE", "DELETE", "ALTER"][..]);
+    let rest = select(
+        &["", r#","table":"a","ts":  2,"pkNames":["i"]"#, r#","old":null,"es":"x""#, r#","t\u0061ble":"b""#]
+            [..],
+    );
+    (object(), object(), kind, rest, any::<bool>()).prop_map(|(old, new, kind, rest, is_list)| {
+        let images = format!(r#""before":{old},"after":{new},"op_type":"{kind:.1}""#);
+        match is_list {
+            true => format!(r#"{{"data":[{new},{old}],"old":[{old},{old}],"type":"{kind}",{images}{rest}}}"#),
+            false => format!(r#"{{"type": "{kind}",{images},"data": {new},"old":{old}{rest}}}"#),
+        }
+    })
+}
+
 /// Two schemas: one makes the numbers of some columns times, and the text of others binary decimals.
 fn with_schema() -> impl Strategy<Value = String> {
     let kinds = r#"{"field":"m","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},{"field":"t","name":"io.debezium.time.MicroTimestamp"},{"field":"z","name":"io.debezium.time.IsoTimestamp"},{"field":"r","fields":[{"field":"i","name":"io.debezium.time.Date"}]}"#;
@@ -166,6 +182,16 @@ fn decoded(table: &Table, unread: u16, records: &[String], way: Way) -> Vec<Stri
         .for_each(|(_, one)| one.ty = Type::Null);
     let mut decoder = table.format().unwrap().decoder(columns.len()).unwrap();
     let (mut rows, mut told) = (Rows::new(&columns), Vec::new());
+    if let Decoder::Changes(changes) = &mut decoder
+        && unread & 1 == 0
+    {
+        changes.wanted = changes.metadata().to_vec();
+        for (key, ..) in changes.metadata() {
+            let ty = if key.ends_with("timestamp") { Type::TimestampLtz(3) } else { Type::String };
+            rows.metadata.push(Builder::new(&ty));
+            columns.push(Column::new(*key, ty));
+        }
+    }
     for records in records.chunks(16) {
         let mut records = records.iter();
         loop {
@@ -182,7 +208,7 @@ fn decoded(table: &Table, unread: u16, records: &[String], way: Way) -> Vec<Stri
             let len = rows.len();
             let result = match &mut decoder {
                 Decoder::Json(json, _) if !is_quick => json.decode(record, &mut rows),
-                Decoder::Changes(changes) if !is_quick => changes.decode_any(record, &mut rows),
+                Decoder::Changes(changes) if !is_quick => changes.decode_any(record, &mut rows, false),
                 Decoder::Csv(csv) if !is_quick => csv
                     .any_line(record, b"", &mut rows)
                     .and_then(|is_whole| if is_whole { Ok(()) } else { Err(csv.unfinished()) }),
@@ -224,6 +250,13 @@ proptest! {
     #[test]
     fn debezium_is_read_alike(records in damaged(change()), unread: [u16; 2], is_lenient: bool) {
         compare(Table::new("debezium-json", &columns()), unread, is_lenient, &records);
+    }
+
+    #[test]
+    fn other_changes_are_read_alike(records in damaged(change_of_others()), unread: [u16; 2], is_lenient: bool) {
+        for format in ["canal-json", "maxwell-json", "ogg-json"] {
+            compare(Table::new(format, &columns()), unread, is_lenient, &records);
+        }
     }
 
     #[test]
