@@ -9,6 +9,7 @@ mod changes;
 mod entry;
 mod frame;
 mod keyed;
+mod occurrences;
 mod operator;
 mod others;
 mod partition;

@@ -10,11 +10,12 @@ use flott_schema::Result;
 use super::buffer::{ByKey, ByTime, Rows, Step};
 use super::entry::{Entries, write_part};
 use super::keyed::{Header, Keyed, Timers};
+use super::others::is_indexed;
 use super::partition::Partition;
 use super::spec::{Analytic, Frame, Offset, Over, Pace};
 use super::store::Store;
 use crate::row::{BATCH_ROWS, Output, times};
-use crate::state::{Budget, Clock, KeyList, Keys, RowsByKey, Ttl};
+use crate::state::{Budget, Clock, KeyList, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::Stateful;
 
 /// The ends of a queue, about a page each, are copied for each step that has their key.
@@ -37,6 +38,8 @@ pub struct Streaming {
     clock: Clock,
     step_rows: usize,
     keys: Evaluator,
+    /// An empty table. Versions that would misread indexed distinct values refuse a snapshot that has it.
+    marker: Option<RecordTable>,
 }
 
 struct Evaluator {
@@ -53,6 +56,10 @@ impl Streaming {
     pub fn open(ctx: &OperatorContext, spec: &Over, ttl: Ttl) -> Result<Self> {
         let (budget, mut functions) = (Budget::default(), spec.frames.iter().flat_map(|one| &one.functions));
         let grows = functions.any(|one| matches!(one, Analytic::Aggregate(call) if call.function.grows()));
+        let sliding = spec.frames.iter().filter(|one| one.extent.start.is_some());
+        let indexes = sliding
+            .flat_map(|one| &one.functions)
+            .any(|one| matches!(one, Analytic::Aggregate(call) if is_indexed(call)));
         Ok(Streaming {
             ctx: ctx.clone(),
             spec: spec.clone(),
@@ -71,6 +78,7 @@ impl Streaming {
                 output: Output::new(&spec.output),
                 now_ms: 0,
             },
+            marker: indexes.then(|| RecordTable::open(ctx, "distinct-values", &budget)).transpose()?,
         })
     }
 
@@ -282,6 +290,7 @@ impl Stateful for Streaming {
         self.keys.keyed.freeze()?;
         self.keys.partition.store.freeze()?;
         self.keys.unfinished.freeze()?;
+        self.marker.iter_mut().try_for_each(RecordTable::freeze)?;
         self.clock.freeze()
     }
 }

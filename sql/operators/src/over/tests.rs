@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use flott_dataflow::context::{OperatorContext, TaskContext};
 use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_dataflow::stage::Flow;
 use flott_types::Type;
@@ -99,13 +100,15 @@ fn result(function: &Analytic, frame: &[&Row]) -> Option<i64> {
         Analytic::Aggregate(call) => {
             let mut values: Vec<i64> = all.flatten().collect();
             if call.is_distinct {
-                values = BTreeSet::from_iter(values).into_iter().collect();
+                let mut seen = BTreeSet::new();
+                values.retain(|value| seen.insert(*value));
             }
             match call.function {
                 Function::Count => Some(values.len() as i64),
                 Function::Sum => values.into_iter().reduce(|sum, value| sum + value),
                 Function::Min => values.into_iter().min(),
-                _ => values.into_iter().max(),
+                Function::Max => values.into_iter().max(),
+                _ => values.pop(),
             }
         }
         Analytic::Rank { is_dense: true } => {
@@ -334,6 +337,60 @@ fn a_row_of_a_hot_key_rewrites_little_of_its_frame() {
             |rows: &mut dyn Iterator<Item = &(_, Vec<u8>)>| rows.map(|row| row.1.len()).sum::<usize>();
         assert!(20 * bytes(&mut after.difference(&before)) < bytes(&mut before.iter()), "{pace:?}");
     }
+}
+
+/// Depends on the order of all first occurrences.
+fn last_distinct() -> Analytic {
+    call(Function::named("LAST_VALUE").unwrap(), true)
+}
+
+#[test]
+fn distinct_values_follow_their_first_occurrences_in_long_frames() {
+    for seed in 0..12 {
+        let random = &mut Random(seed);
+        let spec = one_frame(Pace::EventTime, Unit::Integers, Some(-90), vec![last_distinct()]);
+        // The gap empties the frame.
+        let row = |id: i64| [1, id + id / 200 * 95, id, random.below(2 + 5 * seed as usize) as i64].map(Some);
+        let rows = Vec::from_iter((0..400).map(row));
+        let (mut driven, mut table) =
+            (Driven::new(spec.clone(), BACKENDS[seed as usize % 3], Ttl::default()), Table::default());
+        for batch in rows.chunks(23) {
+            table.apply(&driven.push(0, &inserts(batch)));
+            table.apply(&driven.signal(Signal::Watermark(batch[0][1].unwrap())));
+            driven.restore();
+        }
+        table.apply(&driven.signal(Signal::Watermark(MAX_WATERMARK)));
+        assert_eq!(table, expected(&spec, &rows), "seed {seed}");
+        assert_eq!(driven.stored_bytes(), 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn both_frozen_layouts_of_distinct_values_go_on() {
+    // 40 times the value 1 and then a 2, as a queue and as occurrences.
+    let queue = [&[0, 17, 41, 164][..], &[2, 17, 1, 2].repeat(40), &[2, 17, 2, 2]].concat();
+    let positions = Vec::from_iter((1..40).flat_map(|at| [2, 17, at, 2]));
+    let (head, tail) =
+        ([177, 17, 41, 2, 17, 1, 17, 40, 159, 1, 16, 1], [2, 17, 2, 17, 1, 4, 2, 17, 40, 2, 16]);
+    let occurrences = [&head[..], &positions, &tail].concat();
+    let Analytic::Aggregate(call) = last_distinct() else { unreachable!() };
+    let task = TaskContext::new("job", "vertex", 0, 1, 128, Default::default());
+    let store = &mut store::Store::open(&OperatorContext::new(task.into(), "", ""), &Default::default(), 512)
+        .unwrap();
+    let [one, other] = [queue, occurrences].map(|stored| {
+        let (mut other, mut results, mut saved) =
+            (others::Other::open(&call, true).unwrap(), Vec::new(), Vec::new());
+        other.load(&mut &stored[..]);
+        other.add(&[17, 1], store).unwrap();
+        other.save(&mut saved);
+        for _ in 0..40 {
+            other.retract(&[17, 1], store).unwrap();
+            other.result(&mut results, store).unwrap();
+        }
+        assert_eq!(results, [[17, 2].repeat(39), vec![17, 1]].concat());
+        saved
+    });
+    assert_eq!(one, other);
 }
 
 #[test]
