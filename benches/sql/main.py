@@ -2,7 +2,7 @@
 
   streams   27 jobs as people write them, beside Flink at its fastest; their final tables are compared with DuckDB's
   circuits  three of those over changes, beside hand-built circuits of the dbsp crate
-  network   those jobs on two workers, against one process with two tasks; both take a checkpoint a second
+  network   those jobs with four times the rows on two workers, against one process with two tasks; both take a checkpoint a second
   cliffs    random queries whose cost grows faster than their work, with even keys, a hot key, a small budget, and in batch mode
   everyday  ordinary queries that invite such growth, on 30,000 rows and on ten times as many
   rewrites  the price of the plans for hot keys in those queries, if each key has two rows
@@ -180,16 +180,17 @@ class Bench:
                 self.fail(job.name, failure)
 
     def network(self) -> None:
-        folder, ratios = streams.generate(self.args.data, self.args.scale), []
+        # On less input, many jobs end before their first checkpoint.
+        folder, ratios = streams.generate(self.args.data, 4 * self.args.scale), []
         workers = self.stack.enter_context(network.two_workers(self.args.flott))
-        heading("work", "one process", "two workers", "ratio")
+        heading("work", "one process", "two workers", "ratio", "shortest run, s")
         for job in (job for job in streams.JOBS if self.wants(job.name) and not job.is_stateless and not job.is_batch):
             try:
                 script = streams.script(job, folder)
-                one = median(self.flott.run(script, network.SETTINGS)[0].cpu for _ in range(self.args.runs))
-                two = median(workers.run(script).cpu for _ in range(self.args.runs))
+                runs = [(self.flott.run(script, network.SETTINGS)[0], workers.run(script)) for _ in range(self.args.runs)]
+                one, two = (median(cost.cpu for cost in costs) for costs in zip(*runs, strict=True))
                 ratios.append(one / two)
-                row(job.title, one, two, one / two)
+                row(job.title, one, two, one / two, min(cost.seconds for both in runs for cost in both))
             except Failure as failure:
                 self.fail(job.name, failure)
         if ratios:
