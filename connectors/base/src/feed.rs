@@ -33,6 +33,7 @@ struct State<T> {
     error: Option<Error>,
     waker: Option<Waker>,
     is_closed: bool,
+    answered_at: Option<Instant>,
     connected_until: Option<Instant>,
     /// Whether an outage has ended since the task last asked, and what the task was told then.
     has_lapsed: bool,
@@ -52,6 +53,7 @@ impl<T: Send + 'static> Feed<T> {
             error: None,
             waker: None,
             is_closed: false,
+            answered_at: None,
             connected_until: None,
             has_lapsed: false,
             seems_connected: true,
@@ -75,6 +77,12 @@ impl<T: Send + 'static> Feed<T> {
         let is_connected = state.is_answering(Instant::now()) & !std::mem::take(&mut state.has_lapsed);
         state.seems_connected = is_connected;
         state.connected_until.map(|_| is_connected)
+    }
+
+    /// The time since the last answer of the server.
+    #[doc(hidden)]
+    pub fn silence(&self) -> Option<Duration> {
+        self.0.state().answered_at.map(|then| then.elapsed())
     }
 
     pub fn poll(&self, cx: &mut Context<'_>) -> Result<Poll<T>> {
@@ -112,6 +120,7 @@ impl<T> Feeder<T> {
         let (mut state, now) = (self.state(), Instant::now());
         let has_lapsed = !state.is_answering(now);
         state.has_lapsed |= has_lapsed;
+        state.answered_at = Some(now);
         state.connected_until = now.checked_add(interval.saturating_add(OVERDUE));
         // The task's idle timeout begins when it hears of this.
         if has_lapsed || !state.seems_connected {

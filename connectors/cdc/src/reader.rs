@@ -264,6 +264,10 @@ impl<D: Database> SourceReader for Reader<D> {
         self.running.as_ref()?.feed.is_connected()
     }
 
+    fn silence(&self) -> Option<Duration> {
+        self.running.as_ref()?.feed.silence()
+    }
+
     fn cut(&self) -> Cut {
         self.cut
     }

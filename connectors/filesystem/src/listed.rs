@@ -204,6 +204,8 @@ impl Source for Listed {
             source: self.clone(),
             state: State::default(),
             due: Instant::now(),
+            began: Instant::now(),
+            current_until: Instant::now(),
             backlog: Backlog::default(),
         })
     }
@@ -231,6 +233,9 @@ pub struct Enumerator {
     source: Listed,
     state: State,
     due: Instant,
+    /// The start of the newest listing, and when the last complete one is outdated.
+    began: Instant,
+    current_until: Instant,
     backlog: Backlog,
 }
 
@@ -297,11 +302,12 @@ impl SplitEnumerator for Enumerator {
                 self.list_files(origin, Path::new(&location))?;
             } else if let Follow::Partitions(interval) | Follow::Files(interval) = self.source.follow {
                 self.backlog.drains += 1;
+                self.current_until = self.began + interval;
                 if self.due >= start {
                     return Ok(Assignment::Later((self.due - start).as_millis().max(1) as u64));
                 }
                 self.list_partitions()?;
-                self.due = Instant::now() + interval;
+                (self.began, self.due) = (start, Instant::now() + interval);
             } else if self.state.has_listed {
                 return Ok(Assignment::NoMore);
             } else {
@@ -315,7 +321,7 @@ impl SplitEnumerator for Enumerator {
     }
 
     fn backlog(&self) -> Backlog {
-        self.backlog
+        self.backlog.current_until(self.current_until, Instant::now())
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

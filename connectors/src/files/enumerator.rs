@@ -201,7 +201,9 @@ impl SplitEnumerator for FileEnumerator {
     }
 
     fn backlog(&self) -> Backlog {
-        self.backlog
+        self.watch
+            .as_ref()
+            .map_or(self.backlog, |watch| self.backlog.current_until(watch.due.into(), Instant::now().into()))
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

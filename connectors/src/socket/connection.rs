@@ -53,6 +53,10 @@ impl Connection {
         &self.address
     }
 
+    pub fn is_connected(&self) -> bool {
+        matches!(self.state, ConnectionState::Connected(_))
+    }
+
     /// Whether no more data will arrive.
     pub fn has_ended(&self) -> bool {
         matches!(self.state, ConnectionState::Ended)

@@ -124,6 +124,10 @@ impl SourceReader for SocketReader {
         })
     }
 
+    fn is_connected(&self) -> Option<bool> {
+        self.connection.as_ref().map(Connection::is_connected)
+    }
+
     fn snapshot(&self) -> Vec<SocketSplit> {
         self.connection.iter().map(|_| SocketSplit).collect()
     }

@@ -73,6 +73,7 @@ async fn lines_are_read_until_the_peer_closes() {
 async fn a_line_is_given_as_soon_as_it_is_whole() {
     let (listener, source) = listener().await;
     let mut reader = reader(&source, &context(0, 1));
+    assert_eq!(reader.is_connected(), Some(false));
     let server = tokio::spawn(async move { listener.accept().await.unwrap().0 });
     let waiting = timeout(Duration::from_millis(50), poll_fn(|cx| reader.read(10, cx).unwrap()));
     assert!(waiting.await.is_err(), "nothing was sent");
@@ -86,6 +87,7 @@ async fn a_line_is_given_as_soon_as_it_is_whole() {
         lines.extend(next(&mut reader, 10).await.unwrap().unwrap());
     }
     assert_eq!(lines, ["one;two", "three"]);
+    assert_eq!(reader.is_connected(), Some(true));
 }
 
 #[tokio::test]

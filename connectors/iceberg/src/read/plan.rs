@@ -194,6 +194,9 @@ pub struct Planner {
     backoff: Backoff,
     progress: Option<Progress>,
     loaded: Option<Loaded>,
+    /// The start of the newest listing, and when the last complete one is outdated.
+    began: Instant,
+    current_until: Instant,
     backlog: Backlog,
 }
 
@@ -204,6 +207,8 @@ impl Planner {
             backoff: Backoff::new(Retry::default()),
             progress: None,
             loaded: None,
+            began: Instant::now(),
+            current_until: Instant::now(),
             backlog: Backlog::default(),
         }
     }
@@ -248,12 +253,13 @@ impl Planner {
             }
             let Then::AppendsEvery(interval) = span.then else { return Ok(Assignment::NoMore) };
             self.backlog.drains += 1;
+            self.current_until = self.began + interval;
             if let Some(rest) = interval.checked_sub(loaded.at.elapsed()) {
                 return Ok(Assignment::Later(rest.as_millis() as u64 + 1));
             }
-            let table = reading.address.load()?;
+            let (began, table) = (Instant::now(), reading.address.load()?);
             progress.check(&table)?;
-            (loaded.table, loaded.at) = (table, Instant::now());
+            (self.began, loaded.table, loaded.at) = (began, table, Instant::now());
         }
     }
 }
@@ -366,7 +372,7 @@ impl SplitEnumerator for Planner {
     }
 
     fn backlog(&self) -> Backlog {
-        self.backlog
+        self.backlog.current_until(self.current_until, Instant::now())
     }
 
     fn snapshot(&self) -> Result<Vec<u8>> {

@@ -437,6 +437,10 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
         Some(!lacks_broker && !self.decoder_waits)
     }
 
+    fn silence(&self) -> Option<Duration> {
+        self.fetcher.as_ref()?.silence()
+    }
+
     fn pending_records(&self) -> Option<u64> {
         let left = |OpenPartition { split, .. }: &OpenPartition| {
             let end = self.fetcher.as_ref()?.end_of(&split.partition)?;

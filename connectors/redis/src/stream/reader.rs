@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use flott_connector_base::feed::Feed;
 use flott_connectors::bad_record::BadRecords;
@@ -100,6 +101,14 @@ impl SourceReader for Reader {
         let read = self.streams.iter().filter(|stream| !stream.is_paused);
         // Each feed keeps an outage until it is asked.
         Some(read.filter(|stream| stream.feed.is_connected() != Some(true)).count() == 0)
+    }
+
+    fn silence(&self) -> Option<Duration> {
+        self.streams
+            .iter()
+            .filter(|stream| !stream.is_paused)
+            .filter_map(|stream| stream.feed.silence())
+            .max()
     }
 
     fn snapshot(&self) -> Vec<Split> {

@@ -63,6 +63,7 @@ struct Idleness {
     last_record_ms: i64,
     /// At the last check.
     was_disconnected: bool,
+    next_check_ms: i64,
 }
 
 struct Aligned {
@@ -111,6 +112,7 @@ impl<T: 'static> AssignWatermarks<T> {
                 timeout_ms,
                 last_record_ms: now_ms,
                 was_disconnected: false,
+                next_check_ms: i64::MIN,
             }),
             alignment: strategy.alignment.clone().filter(|_| streaming).map(|settings| Aligned {
                 settings,
@@ -316,12 +318,12 @@ impl<T: 'static> AssignWatermarks<T> {
         let was_disconnected = std::mem::replace(&mut idleness.was_disconnected, is_disconnected);
         // A task that cannot read, also for backpressure or alignment, is not idle: its idleness timer starts anew.
         let is_held_back = is_disconnected || was_disconnected || task.congestion.is_input_blocked();
-        let are_idle = match self.splits().filter(|splits| !splits.is_empty()) {
+        let are_idle = match self.per_split.as_mut().filter(|splits| !splits.is_empty()) {
             Some(splits) => {
                 if is_held_back {
                     splits.hold_back(now_ms);
                 }
-                let some_became_idle = splits.check_idle(now_ms);
+                let some_became_idle = splits.check_idle(now_ms, &task.splits.idle_clock);
                 let are_idle = splits.are_idle();
                 if some_became_idle {
                     self.look_soon(now_ms);
@@ -334,8 +336,10 @@ impl<T: 'static> AssignWatermarks<T> {
         if is_held_back {
             idleness.last_record_ms = now_ms;
         }
-        let is_over = || now_ms >= idleness.last_record_ms.saturating_add(idleness.timeout_ms);
-        if !self.is_idle && are_idle.unwrap_or_else(is_over) {
+        let deadline_ms = idleness.last_record_ms.saturating_add(idleness.timeout_ms);
+        let next_check_ms = self.ctx.task.splits.idle_clock.next_check_ms(deadline_ms, now_ms);
+        idleness.next_check_ms = next_check_ms.unwrap_or(i64::MIN);
+        if !self.is_idle && are_idle.unwrap_or(next_check_ms.is_none()) {
             self.go_idle(now_ms);
         }
     }
@@ -346,7 +350,7 @@ impl<T: 'static> AssignWatermarks<T> {
             _ if self.is_held => i64::MAX,
             (Some(_), Some(splits)) if !splits.is_empty() => splits.deadline_ms(),
             (Some(idleness), _) if !self.is_idle && !self.goes_idle => {
-                idleness.last_record_ms.saturating_add(idleness.timeout_ms)
+                idleness.last_record_ms.saturating_add(idleness.timeout_ms).max(idleness.next_check_ms)
             }
             _ => i64::MAX,
         }

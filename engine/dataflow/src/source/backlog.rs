@@ -4,13 +4,15 @@
 //! *drained*: it has handed out all the splits that it knows. A task that has read its share of them then takes the highest
 //! watermark of all tasks, even if it got no split. Those that still read hold back their own channels.
 
+use std::time::Instant;
+
 use serde::{Deserialize, Serialize};
 
 use flott_schema::Result;
 
 use super::{Assignment, ErasedEnumerator, SplitEnumerator, SplitQuestion};
 use crate::codec::{encode_value, take_value};
-use crate::time::{Drained, Order, Splits};
+use crate::time::{Drained, Order, Splits, millis};
 
 /// How often a waiting task asks for the watermark of the others.
 const SHARE_EVERY_MS: i64 = 100;
@@ -22,11 +24,21 @@ pub struct Backlog {
     pub is_ordered: bool,
     /// Grows whenever a request finds no known split, before the enumerator looks for new ones.
     pub drains: u64,
+    /// How long its last complete listing stays current. Negative if the next is overdue.
+    pub current_for_ms: Option<i64>,
 }
 
 impl Backlog {
     /// Of an input that is one sequence.
-    pub const ORDERED: Self = Backlog { is_ordered: true, drains: 0 };
+    pub const ORDERED: Self = Backlog { is_ordered: true, drains: 0, current_for_ms: None };
+
+    /// `end` is one monitor interval after the start of the last complete listing.
+    pub fn current_until(self, end: Instant, now: Instant) -> Self {
+        Backlog {
+            current_for_ms: Some(millis(end.duration_since(now)) - millis(now.duration_since(end))),
+            ..self
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -107,6 +119,9 @@ impl BacklogReader {
 
     pub fn question(&self, is_idle: bool, now_ms: i64, splits: &Splits) -> SplitQuestion {
         let is_idle = is_idle && now_ms >= self.split_due_ms;
+        if is_idle {
+            splits.idle_clock.await_listing(now_ms);
+        }
         SplitQuestion { is_idle, returned: Vec::new(), watermark: splits.shared() }
     }
 
@@ -128,7 +143,11 @@ impl BacklogReader {
             Next::Split => splits.set_order(order),
             Next::NotAsked if !was_idle && splits.order() == Order::WithinSplits => splits.set_order(order),
             Next::NotAsked => {}
-            Next::Later(ms) => self.split_due_ms = now_ms.saturating_add_unsigned(ms.max(1)),
+            Next::Later(ms) => {
+                self.split_due_ms = now_ms.saturating_add_unsigned(ms.max(1));
+                let due_ms = backlog.current_for_ms.map_or(self.split_due_ms, |ms| now_ms.saturating_add(ms));
+                splits.idle_clock.set_next_listing(due_ms);
+            }
         }
         let shares_ms = splits.shared().map_or(i64::MAX, |_| now_ms.saturating_add(SHARE_EVERY_MS));
         Ok((matches!(next, Next::Split).then_some(answer), self.split_due_ms.min(shares_ms)))

@@ -98,7 +98,7 @@ proptest! {
             }))
         }));
         let mut left: u64 = known.iter().flatten().map(|(start, end)| end - start).sum();
-        let mut listings = Listings { known, backlog: Backlog { is_ordered, drains: 0 } };
+        let mut listings = Listings { known, backlog: Backlog { is_ordered, ..Backlog::default() } };
         let (mut snapshots, mut combined, mut latest) = (Vec::new(), i64::MIN, i64::MIN);
         for (run, (tasks, turns)) in runs.iter().enumerate() {
             let mut sources = Vec::from_iter((0..*tasks).map(|subtask| {

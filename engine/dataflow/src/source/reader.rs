@@ -1,6 +1,7 @@
 //! The reader of a source's splits.
 
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -100,6 +101,12 @@ pub trait SourceReader: 'static {
     /// Whether the servers of all splits answer; `None` if unknown. While they do not, records may wait there,
     /// so no split becomes idle. It is called often, and must not block.
     fn is_connected(&self) -> Option<bool> {
+        None
+    }
+
+    /// The longest time since the server of a split last answered, with records or without; `None` if unknown. A split
+    /// becomes idle only after an answer that follows its timeout, since the server may hang. It must not block.
+    fn silence(&self) -> Option<Duration> {
         None
     }
 

@@ -23,6 +23,7 @@ use crate::element::Signal;
 use crate::snapshot::{Barrier, CheckpointListener, ListMode};
 use crate::stage::{Flow, Stage};
 use crate::task::{Read, Task};
+use crate::time::millis;
 use crate::types::Shape;
 
 /// Name of the list state of a reader's unfinished splits; must not change.
@@ -30,6 +31,8 @@ const SPLITS: &str = "splits";
 const WATERMARKS: &str = "watermarks.1";
 /// Interval between polls of a reader's pending record count.
 const PENDING_EVERY_MS: i64 = 1000;
+/// How often a disconnected reader is asked, since its idle timeout begins when it is seen connected.
+const CONNECTED_EVERY_MS: i64 = 100;
 /// Maximum number of pending snapshots whose splits are kept.
 const SNAPSHOTS_KEPT: usize = 16;
 
@@ -270,6 +273,7 @@ where
         // With a watermark on each event, each record causes a poll.
         if splits.may_idle.get() && std::mem::replace(&mut self.polled_ms, now_ms) != now_ms {
             splits.is_connected.set(self.reader.is_connected());
+            splits.idle_clock.follow_answers(now_ms, || self.reader.silence().map(millis));
         }
         self.next.poll(now_ms, cx)
     }
@@ -278,7 +282,11 @@ where
         let asks_ms = self.asking.as_ref().map_or(i64::MAX, Asking::deadline_ms);
         // No wakeup is needed if the reader reports no pending count.
         let measures_ms = if self.knows_pending { self.pending_due_ms } else { i64::MAX };
-        self.next.next_deadline_ms().min(asks_ms).min(measures_ms)
+        let connects_ms = match self.ctx.task.splits.is_connected.get() {
+            Some(false) => self.polled_ms.saturating_add(CONNECTED_EVERY_MS),
+            _ => i64::MAX,
+        };
+        self.next.next_deadline_ms().min(asks_ms).min(measures_ms).min(connects_ms)
     }
 
     fn close(&mut self) -> Result<()> {
@@ -304,6 +312,7 @@ where
         Ok(match self.reader.read_split(records_max, cx)? {
             Poll::Ready(SplitRead::Batch(split, batch)) => {
                 self.ctx.task.splits.set_current(split);
+                self.ctx.task.splits.idle_clock.set_next_listing(i64::MAX);
                 count(&self.ctx.metrics.records_out, batch.len());
                 let pushed = self.next.push(batch);
                 crate::origins::forget();

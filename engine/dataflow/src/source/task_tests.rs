@@ -2,9 +2,12 @@
 
 #[path = "backlog_tests.rs"]
 mod backlog;
+#[path = "idle_tests.rs"]
+mod idle;
 
 use std::cell::RefCell;
 use std::task::Waker;
+use std::time::Duration;
 
 use super::*;
 use crate::codec::encode_value;
@@ -20,6 +23,8 @@ struct Ranges {
     left: Vec<(u64, u64)>,
     /// Whether splits have ids (the ends of their ranges).
     has_ids: bool,
+    is_connected: Option<bool>,
+    silence: Option<Duration>,
     committed: Rc<RefCell<Vec<(u64, Vec<(u64, u64)>)>>>,
 }
 
@@ -49,6 +54,14 @@ impl SourceReader for Ranges {
 
     fn snapshot(&self) -> Vec<(u64, u64)> {
         self.left.clone()
+    }
+
+    fn is_connected(&self) -> Option<bool> {
+        self.is_connected
+    }
+
+    fn silence(&self) -> Option<Duration> {
+        self.silence
     }
 
     fn pending_records(&self) -> Option<u64> {

@@ -4,6 +4,7 @@
 
 pub mod aggregate;
 pub mod alignment;
+mod idle_clock;
 pub(crate) mod marks;
 pub(crate) mod per_split;
 pub(crate) mod progress;

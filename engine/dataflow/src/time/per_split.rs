@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use flott_schema::{Error, Result};
 
 use super::WatermarkStrategy;
+use super::idle_clock::IdleClock;
 use super::marks::Marks;
 use crate::batch::Batch;
 use crate::source::SplitId;
@@ -98,7 +99,7 @@ impl<T: 'static> PerSplit<T> {
     }
 
     /// Marks timed-out splits as idle. Returns whether any became idle.
-    pub fn check_idle(&mut self, now_ms: i64) -> bool {
+    pub fn check_idle(&mut self, now_ms: i64, clock: &IdleClock) -> bool {
         let Some(timeout_ms) = self.strategy.idleness_ms.filter(|_| now_ms >= self.idle_from_ms) else {
             return false;
         };
@@ -109,10 +110,9 @@ impl<T: 'static> PerSplit<T> {
                 split.last_record_ms = now_ms;
             }
             let from_ms = split.last_record_ms.max(self.held_back_ms).saturating_add(timeout_ms);
-            split.is_idle = now_ms >= from_ms;
-            any |= split.is_idle;
-            if !split.is_idle {
-                self.idle_from_ms = self.idle_from_ms.min(from_ms);
+            match clock.next_check_ms(from_ms, now_ms) {
+                Some(next_ms) => self.idle_from_ms = self.idle_from_ms.min(next_ms),
+                None => (split.is_idle, any) = (true, true),
             }
         }
         any
@@ -186,13 +186,13 @@ mod tests {
         assert_eq!(splits.lowest(), 499);
         splits.see(A, &at(1100), 90).unwrap();
         assert_eq!(splits.deadline_ms(), 100);
-        assert!(!splits.check_idle(100), "it had a record meanwhile");
+        assert!(!splits.check_idle(100, &IdleClock::default()), "it had a record meanwhile");
         assert_eq!(splits.deadline_ms(), 120);
-        assert!(splits.check_idle(120));
+        assert!(splits.check_idle(120, &IdleClock::default()));
         assert_eq!((splits.lowest(), splits.are_idle()), (1099, false));
         splits.see(B, &at(600), 130).unwrap();
         assert_eq!(splits.lowest(), 599);
-        assert!(splits.check_idle(300) && splits.are_idle());
+        assert!(splits.check_idle(300, &IdleClock::default()) && splits.are_idle());
         assert!(splits.set(&[A, B, SplitId(3)].into(), 300) && !splits.are_idle());
         assert!(!splits.set(&[B].into(), 300));
         assert!(splits.are_idle());
@@ -216,11 +216,11 @@ mod tests {
         splits.see(A, &at(5000), 0).unwrap();
         splits.see(B, &at(1000), 0).unwrap();
         assert_eq!(splits.ahead_of(999, 2000), [A].into());
-        assert!(splits.check_idle(100), "b is");
+        assert!(splits.check_idle(100, &IdleClock::default()), "b is");
         assert_eq!(splits.lowest(), 4999);
         assert!(splits.ahead_of(4999, 2000).is_empty());
         splits.hold_back(190);
-        assert!(!splits.check_idle(200));
-        assert!(splits.check_idle(290) && splits.are_idle());
+        assert!(!splits.check_idle(200, &IdleClock::default()));
+        assert!(splits.check_idle(290, &IdleClock::default()) && splits.are_idle());
     }
 }

@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
+use super::idle_clock::IdleClock;
 use super::progress::Progress;
 use crate::source::SplitId;
 
@@ -65,6 +66,7 @@ pub struct Splits {
     /// Whether a strategy has an idle timeout. Only then is `is_connected` kept up to date.
     pub(crate) may_idle: Cell<bool>,
     pub(crate) is_connected: Cell<Option<bool>>,
+    pub(crate) idle_clock: IdleClock,
     /// Set by a source while its chain opens, and while a barrier passes. The strategies read it, or add to it.
     pub(crate) progress: RefCell<Option<Vec<Progress>>>,
 }

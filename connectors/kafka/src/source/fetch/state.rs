@@ -266,21 +266,29 @@ impl State {
         found.map(|(place, why)| format!("{place}: {why}"))
     }
 
+    /// When each broker that is still asked last answered. A partition with a full buffer is left out of its requests.
+    pub fn last_answers(&self) -> BTreeMap<i32, Instant> {
+        let mut answers = BTreeMap::new();
+        for (broker, then) in self.existing().filter_map(|one| one.broker().zip(one.end_known)) {
+            answers.entry(broker).and_modify(|last| *last = then.max(*last)).or_insert(then);
+        }
+        answers
+    }
+
+    fn existing(&self) -> impl Iterator<Item = &Partition> {
+        self.partitions.values().filter(|one| !one.is_stopped && one.unknown_since.is_none())
+    }
+
     /// Whether a partition may have records that cannot be fetched now. A deleted one has none. Brokers answer within
     /// `max_wait` even without records.
     pub fn is_disconnected(&self, now: Instant, max_wait: Duration) -> bool {
-        // A partition with a full buffer is left out of its broker's requests.
-        let is_recent = |one: &&Partition| one.end_known.is_some_and(|then| now <= then + max_wait + OVERDUE);
-        let answering =
-            BTreeSet::from_iter(self.partitions.values().filter(is_recent).filter_map(Partition::broker));
+        let answers = self.last_answers();
         let is_silent = |one: &Partition| match one.end_known {
-            Some(_) => one.broker().is_none_or(|broker| !answering.contains(&broker)),
+            Some(_) => one.broker().is_none_or(|broker| now > answers[&broker] + max_wait + OVERDUE),
             // One that has only been paused would otherwise restart the idle timeouts with each alignment.
             None => !self.ends.contains_key(&one.place),
         };
-        let mut existing =
-            self.partitions.values().filter(|one| !one.is_stopped && one.unknown_since.is_none());
-        existing.any(|one| one.trouble.is_some() || is_silent(one))
+        self.existing().any(|one| one.trouble.is_some() || is_silent(one))
     }
 
     /// The brokers that have partitions to fetch.

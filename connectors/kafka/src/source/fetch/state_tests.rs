@@ -151,6 +151,7 @@ fn a_partition_is_disconnected_unless_its_broker_answers_or_it_is_deleted() {
         let want = world.wanted(1);
         world.answer(&want, records(10, 0));
         assert!(!is_disconnected(&world));
+        assert_eq!(world.state.last_answers(), [(1, world.now)].into());
     }
     world.state.failed(1, world.now);
     assert!(is_disconnected(&world));

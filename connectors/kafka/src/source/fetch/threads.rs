@@ -132,6 +132,10 @@ impl Fetcher {
         self.0.lock().state.end_of(partition)
     }
 
+    pub fn silence(&self) -> Option<Duration> {
+        self.0.lock().state.last_answers().into_values().min().map(|then| then.elapsed())
+    }
+
     pub fn is_disconnected(&self) -> bool {
         let max_wait = Duration::from_millis(self.0.settings.wait_ms.max(0) as u64);
         self.0.lock().state.is_disconnected(Instant::now(), max_wait)
