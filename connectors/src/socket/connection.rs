@@ -4,7 +4,7 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
@@ -22,6 +22,8 @@ pub struct Connection {
     state: ConnectionState,
     /// Consecutive failures.
     failures: u32,
+    /// Set from an orderly close until the next attempt succeeds or fails.
+    closed_at: Option<Instant>,
 }
 
 enum ConnectionState {
@@ -45,7 +47,7 @@ impl Connection {
     pub fn new(settings: SocketText) -> Self {
         let address = format!("{}:{}", settings.host, settings.port);
         let state = connecting(&settings);
-        Connection { settings, address, state, failures: 0 }
+        Connection { settings, address, state, failures: 0, closed_at: None }
     }
 
     /// The address, for display.
@@ -53,8 +55,14 @@ impl Connection {
         &self.address
     }
 
-    pub fn is_connected(&self) -> bool {
-        matches!(self.state, ConnectionState::Connected(_))
+    /// A peer that closes quiet connections is still reachable.
+    pub fn is_reachable(&self) -> bool {
+        matches!(self.state, ConnectionState::Connected(_)) || self.closed_at.is_some()
+    }
+
+    /// For how long data may have been missed. A new connection counts as an answer, which data may follow.
+    pub fn silence(&self) -> Option<Duration> {
+        self.closed_at.map(|then| then.elapsed()).or((self.failures > 0).then_some(Duration::ZERO))
     }
 
     /// Whether no more data will arrive.
@@ -72,13 +80,14 @@ impl Connection {
                     self.state = connecting(&self.settings);
                 }
                 ConnectionState::Connecting(connect) => match ready!(connect.as_mut().poll(cx)) {
-                    Ok(stream) => self.state = ConnectionState::Connected(stream),
+                    Ok(stream) => (self.state, self.closed_at) = (ConnectionState::Connected(stream), None),
                     Err(error) => self.failed("cannot connect to", error)?,
                 },
                 ConnectionState::Connected(stream) => {
                     let mut buffer = ReadBuf::new(room);
                     match ready!(Pin::new(stream).poll_read(cx, &mut buffer)) {
                         Ok(()) if buffer.filled().is_empty() => {
+                            self.closed_at = Some(Instant::now());
                             if !self.retry() {
                                 self.state = ConnectionState::Ended;
                             }
@@ -111,6 +120,7 @@ impl Connection {
     }
 
     fn failed(&mut self, what: &str, error: io::Error) -> Result<()> {
+        self.closed_at = None;
         if self.retry() {
             tracing::warn!(address = %self.address, failures = self.failures, "{what} a socket source's peer: {error}");
             return Ok(());

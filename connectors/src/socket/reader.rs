@@ -1,6 +1,7 @@
 //! Reads the lines of a connection into batches.
 
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use flott_dataflow::batch::Batch;
 use flott_dataflow::source::{ReadBatch, SourceReader};
@@ -125,7 +126,11 @@ impl SourceReader for SocketReader {
     }
 
     fn is_connected(&self) -> Option<bool> {
-        self.connection.as_ref().map(Connection::is_connected)
+        self.connection.as_ref().map(Connection::is_reachable)
+    }
+
+    fn silence(&self) -> Option<Duration> {
+        self.connection.as_ref()?.silence()
     }
 
     fn snapshot(&self) -> Vec<SocketSplit> {

@@ -116,6 +116,18 @@ async fn a_connection_that_ends_is_made_again_as_often_as_configured() {
 }
 
 #[tokio::test]
+async fn an_orderly_close_delays_an_idle_timeout_but_does_not_restart_it() {
+    let (listener, source) = listener().await;
+    let _server = serve(listener, vec![b"a"]);
+    let mut reader = reader(&source.retries(1).retry_delay(PATIENCE), &context(0, 1));
+    // Only the close ends that line.
+    assert_eq!(next(&mut reader, 10).await.unwrap().unwrap(), ["a"]);
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    assert_eq!(reader.is_connected(), Some(true));
+    assert!(reader.silence() >= Some(Duration::from_millis(20)));
+}
+
+#[tokio::test]
 async fn a_refused_connection_is_an_error_that_names_the_address() {
     // Bound but not listening: the port is reserved and refuses connections.
     let bound = tokio::net::TcpSocket::new_v4().unwrap();

@@ -58,6 +58,7 @@ pub enum Lost {
 struct Partition {
     /// Distinguishes successive assignments.
     turn: u64,
+    assigned: Instant,
     place: TopicPartition,
     next: i64,
     /// The leader epoch of the last batch.
@@ -147,11 +148,12 @@ impl State {
         }
     }
 
-    pub fn assign(&mut self, split: SplitId, place: TopicPartition, next: i64) {
+    pub fn assign(&mut self, split: SplitId, place: TopicPartition, next: i64, now: Instant) {
         self.unassign(split);
         self.count += 1;
         let partition = Partition {
             turn: self.count,
+            assigned: now,
             place,
             next,
             epoch: None,
@@ -267,12 +269,19 @@ impl State {
     }
 
     /// When each broker that is still asked last answered. A partition with a full buffer is left out of its requests.
-    pub fn last_answers(&self) -> BTreeMap<i32, Instant> {
+    fn last_answers(&self) -> BTreeMap<i32, Instant> {
         let mut answers = BTreeMap::new();
         for (broker, then) in self.existing().filter_map(|one| one.broker().zip(one.end_known)) {
             answers.entry(broker).and_modify(|last| *last = then.max(*last)).or_insert(then);
         }
         answers
+    }
+
+    /// The start of the longest wait for a broker. A resumed partition may be the only one of its broker.
+    pub fn silent_since(&self) -> Option<Instant> {
+        let answers = self.last_answers();
+        let since = |one: &Partition| *one.broker().and_then(|at| answers.get(&at)).unwrap_or(&one.assigned);
+        self.existing().map(since).min()
     }
 
     fn existing(&self) -> impl Iterator<Item = &Partition> {

@@ -13,7 +13,7 @@ impl World {
         let limits =
             Limits { waiting_bytes: 1000, partition_bytes: 600, propagation: Duration::from_secs(30) };
         let mut world = World { state: State::new(limits), now: Instant::now() };
-        world.state.assign(SPLIT, ("orders", 0).into(), 10);
+        world.state.assign(SPLIT, ("orders", 0).into(), 10, world.now);
         world.find(0, Some((1, 7)));
         world
     }
@@ -109,7 +109,7 @@ fn what_is_gone_is_told_and_answers_to_earlier_questions_do_not_count() {
     world.answer(&want, failed(ResponseError::OffsetOutOfRange));
     assert!(matches!(world.state.take(), Some((SPLIT, News::Lost(Lost::Deleted)))));
     assert_eq!(world.state.todo(1, world.now), Todo::Wait(None));
-    world.state.assign(SPLIT, ("orders", 0).into(), -2);
+    world.state.assign(SPLIT, ("orders", 0).into(), -2, world.now);
     world.find(0, Some((1, 7)));
     world.answer(&want, records(20, 1));
     assert!(world.state.take().is_none());
@@ -151,7 +151,7 @@ fn a_partition_is_disconnected_unless_its_broker_answers_or_it_is_deleted() {
         let want = world.wanted(1);
         world.answer(&want, records(10, 0));
         assert!(!is_disconnected(&world));
-        assert_eq!(world.state.last_answers(), [(1, world.now)].into());
+        assert_eq!(world.state.silent_since(), Some(world.now));
     }
     world.state.failed(1, world.now);
     assert!(is_disconnected(&world));
@@ -160,4 +160,21 @@ fn a_partition_is_disconnected_unless_its_broker_answers_or_it_is_deleted() {
         world.find(ResponseError::UnknownTopicOrPartition.code(), None);
         assert!(!is_disconnected(&world));
     }
+}
+
+#[test]
+fn a_resumed_partition_is_silent_until_its_broker_answers() {
+    let mut world = World::new();
+    let want = world.wanted(1);
+    world.answer(&want, records(10, 0));
+    world.pass(1000);
+    let resumed = world.now;
+    world.state.assign(SPLIT, ("orders", 0).into(), 10, resumed);
+    world.pass(5000);
+    assert_eq!(world.state.silent_since(), Some(resumed));
+    world.find(0, Some((1, 7)));
+    let want = world.wanted(1);
+    assert_eq!(world.state.silent_since(), Some(resumed));
+    world.answer(&want, records(10, 0));
+    assert_eq!(world.state.silent_since(), Some(world.now));
 }

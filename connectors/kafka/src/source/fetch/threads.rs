@@ -102,7 +102,7 @@ impl Fetcher {
     pub fn assign(&self, partitions: impl IntoIterator<Item = (SplitId, TopicPartition, i64)>) {
         let mut guarded = self.0.lock();
         for (split, place, next) in partitions {
-            guarded.state.assign(split, place, next);
+            guarded.state.assign(split, place, next, Instant::now());
         }
         self.0.changed.notify_all();
     }
@@ -133,7 +133,7 @@ impl Fetcher {
     }
 
     pub fn silence(&self) -> Option<Duration> {
-        self.0.lock().state.last_answers().into_values().min().map(|then| then.elapsed())
+        self.0.lock().state.silent_since().map(|then| then.elapsed())
     }
 
     pub fn is_disconnected(&self) -> bool {
