@@ -228,6 +228,11 @@ pub(crate) trait Pattern: Any + Send + Sync + Sized {
     fn may_be_unsupported(_text: &str) -> bool {
         true
     }
+
+    /// As how many small patterns it counts in a cache.
+    fn weight(&self) -> usize {
+        1
+    }
 }
 
 /// Compiles the second argument if it is constant, so that a bad one is refused before the job starts.

@@ -15,6 +15,7 @@ use super::class_pattern::ClassPattern;
 use super::search::{self, BLOCK_BYTES};
 use crate::Expr;
 use crate::kernel::Pattern;
+use crate::pattern_cache::{LARGE_WEIGHT, weighed_regex};
 
 const BACKTRACK_STEPS_MAX: usize = 1_000_000;
 const TOO_SLOW: &str = "matching takes more than a million steps; simplify the pattern";
@@ -30,6 +31,7 @@ pub(super) struct JavaRegex {
     literal: Option<Box<[u8]>>,
     class: Option<ClassPattern>,
     pub key_value: Option<KeyValue>,
+    weight: usize,
 }
 
 /// The groups of the last match, kept between rows to save allocations.
@@ -52,7 +54,7 @@ impl Pattern for JavaRegex {
     fn compile(text: &str, _: &[Expr]) -> Result<Self, Error> {
         let (plain, is_possessive) = translate(text, "$");
         let (exact, _) = translate(text, r"(?=(?:\r\n|(?<!\r)\n|[\r\x{85}\x{2028}\x{2029}])?\z)");
-        let linear = Regex::new(&plain).ok().filter(|_| !is_possessive);
+        let (linear, weight) = weighed_regex(&plain).ok().filter(|_| !is_possessive).unzip();
         let build = || fancy_regex::RegexBuilder::new(&exact).backtrack_limit(BACKTRACK_STEPS_MAX).build();
         let backtracking = (linear.is_none() || exact != plain)
             .then(build)
@@ -67,7 +69,13 @@ impl Pattern for JavaRegex {
             Some(HirKind::Literal(literal)) if backtracking.is_none() => Some(literal.0),
             _ => None,
         };
-        Ok(JavaRegex { linear, backtracking, quick, literal, class, key_value })
+        // The backtracking engine does not tell its size.
+        let weight = weight.unwrap_or(LARGE_WEIGHT);
+        Ok(JavaRegex { linear, backtracking, quick, literal, class, key_value, weight })
+    }
+
+    fn weight(&self) -> usize {
+        self.weight
     }
 }
 

@@ -16,6 +16,7 @@ use super::search::{BLOCK_BYTES, find};
 use super::{Function, function};
 use crate::Expr;
 use crate::kernel::{Call, Output, Pattern, Prepared};
+use crate::pattern_cache::weighed_regex;
 use crate::views::check_length;
 
 /// The keys of a longer map are hashed.
@@ -91,7 +92,7 @@ fn unescape(pattern: &str, args: &[Expr], special: &str) -> Result<Vec<(char, bo
     Ok(out)
 }
 
-fn to_regex(pattern: &[(char, bool)]) -> Result<Regex, Error> {
+fn to_regex(pattern: &[(char, bool)]) -> Result<(Regex, usize), Error> {
     let (mut regex, mut is_in_class) = (String::new(), false);
     for &(one, is_special) in pattern {
         match one {
@@ -104,21 +105,22 @@ fn to_regex(pattern: &[(char, bool)]) -> Result<Regex, Error> {
             }
         }
     }
-    Regex::new(&format!("^(?s:{regex})$")).map_err(|error| Error::user(error.to_string()))
+    weighed_regex(&format!("^(?s:{regex})$")).map_err(|error| Error::user(error.to_string()))
 }
 
 enum Like {
     Exact(String),
     /// The texts before, between and after the `%`.
     Parts(String, Vec<Finder<'static>>, String),
-    General(Regex),
+    /// With its weight.
+    General(Regex, usize),
 }
 
 impl Pattern for Like {
     fn compile(text: &str, args: &[Expr]) -> Result<Self, Error> {
         let pattern = unescape(text, args, "%_")?;
         if pattern.contains(&('_', true)) {
-            return to_regex(&pattern).map(Like::General);
+            return to_regex(&pattern).map(|(regex, weight)| Like::General(regex, weight));
         }
         let parts: Vec<String> =
             pattern.split(|one| one.1).map(|part| part.iter().map(|one| one.0).collect()).collect();
@@ -130,6 +132,10 @@ impl Pattern for Like {
             ),
             _ => Like::Exact(parts.concat()),
         })
+    }
+
+    fn weight(&self) -> usize {
+        if let Like::General(_, weight) = self { *weight } else { 1 }
     }
 }
 
@@ -157,12 +163,13 @@ impl Like {
                 })
                 .is_some()
             }
-            Like::General(regex) => regex.is_match(text),
+            Like::General(regex, _) => regex.is_match(text),
         }
     }
 }
 
-struct Similar(Regex);
+/// With its weight.
+struct Similar(Regex, usize);
 
 impl Pattern for Similar {
     fn compile(text: &str, args: &[Expr]) -> Result<Self, Error> {
@@ -187,7 +194,12 @@ impl Pattern for Similar {
             rest = after;
         }
         // Unlike the standard, Flink lets a period match any character.
-        to_regex(&unescape(&(plain + rest), args, "%_[]()|^-+*?{}.")?).map(Similar)
+        to_regex(&unescape(&(plain + rest), args, "%_[]()|^-+*?{}.")?)
+            .map(|(regex, weight)| Similar(regex, weight))
+    }
+
+    fn weight(&self) -> usize {
+        self.1
     }
 }
 
