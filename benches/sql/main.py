@@ -292,7 +292,7 @@ class Bench:
             return [f"{name}, time to live {ttl}", *(f"{state:.1f} ({memory:.0f})" for state, memory in sizes)]
 
         with ThreadPoolExecutor(2 * len(expiry.QUERIES)) as pool:
-            for run in [pool.submit(measure, name, ttl) for name in expiry.QUERIES for ttl in ("5 s", "0 s")]:
+            for run in [pool.submit(measure, name, ttl) for name in filter(self.wants, expiry.QUERIES) for ttl in ("5 s", "0 s")]:
                 row(*run.result())
 
     def groups(self) -> None:

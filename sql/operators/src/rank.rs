@@ -74,13 +74,13 @@ impl Spec for Rank {
 }
 
 /// The sort keys of a batch.
-struct Orders {
+pub(crate) struct Orders {
     bytes: Vec<u8>,
     ends: Vec<usize>,
 }
 
 impl Orders {
-    fn new(batch: &ChangeBatch, order: &[SortKey]) -> Self {
+    pub fn new(batch: &ChangeBatch, order: &[SortKey]) -> Self {
         let encoder = Encoder::of_keys(order.iter().map(|key| &batch.columns()[key.column]));
         let mut bytes = Vec::with_capacity(batch.len() * order.len() * 8);
         let ends = (0..batch.len()).map(|row| {
@@ -90,7 +90,7 @@ impl Orders {
         Orders { ends: [0].into_iter().chain(ends).collect(), bytes }
     }
 
-    fn of(&self, row: u32) -> &[u8] {
+    pub fn of(&self, row: u32) -> &[u8] {
         &self.bytes[self.ends[row as usize]..self.ends[row as usize + 1]]
     }
 }

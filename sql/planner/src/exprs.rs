@@ -194,6 +194,15 @@ pub fn is_safe(expr: &Expr) -> bool {
     expr.is_deterministic() && !expr.can_fail()
 }
 
+/// Whether a value that a row has only for a moment can make an expression fail.
+pub fn may_fail_in_passing(expr: &Expr) -> bool {
+    expr.as_call().is_some_and(|(name, operands)| {
+        let divides =
+            ["/", "MOD"].contains(&name) && operands.get(1).is_some_and(|by| !columns([by]).is_empty());
+        (divides || name == "$SINGLE") && expr.can_fail() || operands.iter().any(may_fail_in_passing)
+    })
+}
+
 /// A condition whose operands already have the right types.
 pub fn predicate(name: &'static str, operands: Vec<Expr>) -> Expr {
     Expr { kind: ExprKind::Call(name, operands), ty: Type::Boolean }

@@ -126,6 +126,9 @@ pub struct PlannerSettings {
     /// Joins all rows of two streams, even below aggregates or a rank that need only a few of each key.
     #[serde(default = "in_older_plans")]
     pub has_former_partners: bool,
+    /// Lets the state of `IN` and `EXISTS` expire. A plan keeps this when its time to live is added or removed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_planned_with_ttl: bool,
     /// A later change of the rules needs no flag of its own.
     #[serde(default = "Revision::unnumbered")]
     pub revision: Revision,
@@ -228,6 +231,10 @@ impl PlannerSettings {
         !self.is_batch && !self.has_former_partners && self.avoids_pairs()
     }
 
+    pub(crate) fn expires_subqueries(&self) -> bool {
+        self.is_planned_with_ttl && !self.is_batch && self.has(Feature::Optimizer)
+    }
+
     pub(crate) fn limits_ranks(&self) -> bool {
         !self.has_former_ranks && self.has(Feature::Optimizer)
     }
@@ -267,6 +274,7 @@ impl PlannerSettings {
             has_former_conditions,
             has_former_outer_rows,
             has_former_partners,
+            is_planned_with_ttl,
             revision,
             ..
         } = other;
@@ -282,6 +290,7 @@ impl PlannerSettings {
             has_former_conditions,
             has_former_outer_rows,
             has_former_partners,
+            is_planned_with_ttl,
             revision,
             has_former_disjunctions: !other.expands_disjunctions(),
             has_former_prefixes: !other.accumulates_subqueries(),
@@ -340,7 +349,10 @@ impl PlannerSettings {
             "table.exec.sink.require-on-conflict" => self.requires_on_conflict = either("false", "true")?,
             "table.exec.sink.conflict-timeout" => self.conflict_timeout = Some(duration()?),
             "table.exec.source.cdc-whole-rows" => self.trusts_whole_rows = either("false", "true")?,
-            "table.exec.state.ttl" => self.state_ttl = duration()?,
+            "table.exec.state.ttl" => {
+                self.state_ttl = duration()?;
+                self.is_planned_with_ttl = !self.state_ttl.is_zero();
+            }
             "table.optimizer.former-planner" => self.generation = Generation::new(either("false", "true")?),
             "table.optimizer.former-windows" => self.has_former_windows = either("false", "true")?,
             "table.optimizer.former-changes" => self.has_former_changes = either("false", "true")?,

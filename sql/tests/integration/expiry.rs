@@ -20,6 +20,8 @@ fn a_short_time_to_live_forgets_and_a_long_one_changes_nothing() {
         "SELECT COUNT(*) FROM t GROUP BY MOD(id, 100)",
         "SELECT DISTINCT MOD(id, 100) FROM t",
         "SELECT 1 FROM t a JOIN t b ON a.id = b.id + 200",
+        "SELECT 1 FROM t WHERE id - 200 IN (SELECT id FROM t)",
+        "SELECT 1 FROM t a WHERE EXISTS (SELECT * FROM t b WHERE MOD(b.id, 200) = MOD(a.id, 200) AND b.id < a.id)",
         "SELECT k FROM (SELECT MOD(id, 100) AS k, ROW_NUMBER() OVER (PARTITION BY MOD(id, 100) ORDER BY id) AS n FROM t) WHERE n <= 2",
     ];
     check_all("queries", &queries, |query| {

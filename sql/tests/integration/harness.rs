@@ -39,6 +39,14 @@ pub const TINY_BUDGET: Way = Way {
     more: "SET 'state.backend.type' = 'rocksdb'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '1 kb';",
     ..STREAMING
 };
+/// Nothing expires so soon, but the plans differ.
+pub const EXPIRING: Way = Way {
+    name: "time to live",
+    tasks: 2,
+    batch_rows: 5,
+    more: "SET 'table.exec.state.ttl' = '1 d';",
+    ..STREAMING
+};
 pub const NO_RULES: Way = Way {
     name: "no rules",
     batch_rows: 16,

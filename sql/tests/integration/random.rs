@@ -1,4 +1,4 @@
-//! Random queries give one table in batch and streaming mode, with one task and four, with rules and without.
+//! Random queries give one table in batch and streaming mode, with one task and four, with rules and without, and with a time to live.
 //!
 //! `FLOTT_SQL_SEEDS=100..5000` or `FLOTT_SQL_SEEDS=17` chooses the seeds.
 
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::grammar::{DISORDER_SECONDS, Grammar, TABLES};
 use crate::harness::{
-    BATCH, FOUR_TASKS, NO_RULES, STREAMING, TINY_BUDGET, check_all, in_each_way, same_rows,
+    BATCH, EXPIRING, FOUR_TASKS, NO_RULES, STREAMING, TINY_BUDGET, check_all, in_each_way, same_rows,
 };
 
 pub fn seeds(count: u64) -> Vec<u64> {
@@ -40,7 +40,7 @@ fn random_queries_agree_in_every_way() {
         let title = format!("FLOTT_SQL_SEEDS={seed}\n{sql}");
         let wanted = BATCH.table(&setup, &sql).map_err(|error| format!("{title}\n  [batch] {error}"))?;
         empty.fetch_add(usize::from(wanted.len() == 1), Ordering::Relaxed);
-        in_each_way(&title, &[&STREAMING, &FOUR_TASKS, &NO_RULES, &TINY_BUDGET], &|way| {
+        in_each_way(&title, &[&STREAMING, &FOUR_TASKS, &NO_RULES, &TINY_BUDGET, &EXPIRING], &|way| {
             same_rows(&wanted, &way.table(&setup, &sql)?)
         })
     });

@@ -6,10 +6,14 @@ use crate::harness::{check_all, same_rows};
 use crate::user_functions::tool;
 
 fn restores_and_rescales(sample: &str, flags: &[&str]) {
+    restores_from(sample, "checkpoint", flags);
+}
+
+fn restores_from(sample: &str, checkpoint: &str, flags: &[&str]) {
     let folder = format!("{}/tests/released/{sample}", flott_testing::crate_folder());
     check_all("restores", &[("hashmap", "1"), ("rocksdb", "3")], |(backend, tasks)| {
         let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
-            .args(["-p", tasks, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])
+            .args(["-p", tasks, "--var", "RATE=100000", "-s", checkpoint, "-f", "job.sql"])
             .args(["-D", &format!("state.backend.type={backend}")])
             .args(flags)
             .env_remove(flott::client::COORDINATOR_VARIABLE)
@@ -28,6 +32,14 @@ fn restores_and_rescales(sample: &str, flags: &[&str]) {
 #[test]
 fn parked_sessions_distinct_sums_and_nearest_rows() {
     restores_and_rescales("backlog", &[]);
+}
+
+/// `former` is a checkpoint of the plan that had operators for the distinct keys and the outer values.
+#[test]
+fn subqueries_with_a_time_to_live() {
+    for checkpoint in ["checkpoint", "former"] {
+        restores_from("subqueries", checkpoint, &[]);
+    }
 }
 
 #[test]

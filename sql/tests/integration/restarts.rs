@@ -249,6 +249,21 @@ fn a_restart_with_a_rescale_changes_no_result_4_of_4() {
     restart_a_quarter(3);
 }
 
+#[test]
+fn a_restart_with_a_rescale_changes_no_subquery_that_expires() {
+    let way = Way {
+        more: "SET 'table.exec.state.ttl' = '1 d'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '64 kb';",
+        ..ROCKSDB
+    };
+    let queries = [
+        "SELECT id, n, s FROM t a WHERE id IN (SELECT n FROM t)
+         AND EXISTS (SELECT * FROM t b WHERE b.k = a.k AND b.n > a.n + 300)",
+        "SELECT id, n, s FROM t a WHERE k NOT IN (SELECT MOD(total, 41) FROM totals)
+         AND NOT EXISTS (SELECT * FROM t b WHERE b.k = a.k AND b.ts > a.ts AND b.ts < a.ts + INTERVAL '30' SECOND)",
+    ];
+    check_all("restarted queries", &queries, |query| Job::killed(query, &way)?.finish(query, &way));
+}
+
 /// All the queries are too many for one test on a busy machine.
 fn restart_a_quarter(first: usize) {
     check_all(

@@ -1,6 +1,6 @@
 //! What subqueries and `STATE_TTL` hints become. Their answers are in `tests/slt`.
 
-use crate::harness::{BATCH, STREAMING, Way};
+use crate::harness::{BATCH, EXPIRING, STREAMING, Way, check_all, same_rows};
 
 const TABLES: &str = "
     CREATE TABLE a (k INT, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen' ROWS);
@@ -131,6 +131,87 @@ fn state_ttl_hints_reach_the_joins_and_aggregates_of_their_select() {
 }
 
 #[test]
+fn a_time_to_live_bounds_the_state_of_in_and_exists() {
+    let soon = "b.k = a.k AND b.ts BETWEEN a.ts AND a.ts + INTERVAL '1' HOUR";
+    for (test, operators) in [
+        ("k IN (SELECT k FROM b)".into(), 1),
+        ("k IN (SELECT DISTINCT k FROM b)".into(), 1),
+        ("(k, n) IN (SELECT k, n FROM b UNION SELECT k, n FROM c)".into(), 1),
+        ("k IN (SELECT k FROM b WHERE n IN (SELECT n FROM c))".into(), 2),
+        ("k IN (SELECT k FROM b GROUP BY k HAVING COUNT(*) > 3)".into(), 2),
+        ("k NOT IN (SELECT k FROM b)".into(), 3),
+        ("n > 5 OR EXISTS (SELECT * FROM b WHERE b.k = a.k)".into(), 1),
+        ("NOT EXISTS (SELECT * FROM b WHERE b.k = a.k)".into(), 1),
+        ("k IN (SELECT k FROM b WHERE b.n <> a.n)".into(), 1),
+        (format!("EXISTS (SELECT * FROM b WHERE {soon})"), 1),
+        (format!("NOT EXISTS (SELECT * FROM b WHERE {soon})"), 1),
+    ] {
+        assert_eq!(
+            lifetimes(&format!("SELECT n FROM a WHERE {test}")).unwrap(),
+            vec!["5 s"; operators],
+            "{test}"
+        );
+    }
+    assert_eq!(lifetimes("SELECT n FROM a JOIN (SELECT DISTINCT k FROM b) d ON a.k = d.k").unwrap(), ["5 s"]);
+}
+
+#[test]
+fn the_keys_of_a_subquery_last_if_no_row_can_renew_them_or_a_hint_says_so() {
+    for test in
+        ["k IN (SELECT k FROM inserts)", "EXISTS (SELECT * FROM inserts i WHERE i.k = a.k AND i.k > a.n)"]
+    {
+        let found = lifetimes(&format!("SELECT n FROM a WHERE {test}")).unwrap();
+        assert_eq!(found, ["5 s and bounded by the input"], "{test}");
+    }
+    for test in [
+        "k IN (SELECT /*+ STATE_TTL('b' = '0 s') */ DISTINCT k FROM b)",
+        "k IN (SELECT /*+ STATE_TTL('b' = '0 s', 'c' = '0 s') */ b.k FROM b JOIN c ON b.k = c.k)",
+        "k IN (SELECT SUM(n) FROM b GROUP BY k)",
+        "EXISTS (SELECT * FROM (SELECT DISTINCT k, n FROM b) d WHERE d.k = a.k AND d.n > a.n)",
+        "k IN (SELECT d.k FROM (SELECT DISTINCT k, n FROM b) d JOIN c ON d.k = c.k)",
+        "EXISTS (SELECT COUNT(*) FROM b WHERE b.k = a.k HAVING COUNT(*) = 0)",
+    ] {
+        let found = lifetimes(&format!("SELECT n FROM a WHERE {test}")).unwrap();
+        assert_eq!(found[0], "5 s and UNBOUNDED", "{test}");
+    }
+}
+
+#[test]
+fn a_semi_join_finds_a_partner_by_each_comparison() {
+    let table = "CREATE VIEW t AS SELECT id, MOD(id, 9) AS k, NULLIF(MOD(id * id, 13), 3) AS n FROM ids;";
+    let setup = "CREATE TABLE ids (id INT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence',
+        'fields.id.start' = '1', 'fields.id.end' = '40');"
+        .to_owned()
+        + table;
+    let tests = [
+        "b.n < a.n",
+        "a.n < b.n",
+        "b.n >= a.n + 2",
+        "a.n - 2 >= b.n",
+        "b.n <> a.n",
+        "CAST(b.n AS STRING) > CAST(a.n AS STRING)",
+    ];
+    check_all("comparisons", &tests, |test| {
+        let sql =
+            format!("SELECT id FROM t a WHERE NOT EXISTS (SELECT * FROM t b WHERE b.k = a.k AND {test})");
+        let way = Way { batch_rows: 25, ..EXPIRING };
+        assert!(way.table(&setup, &format!("EXPLAIN {sql}"))?.concat().contains("type=[anti]"), "{test}");
+        same_rows(&BATCH.table(&setup, &sql)?, &way.table(&setup, &sql)?)
+    });
+}
+
+#[test]
+fn a_semi_join_updates_exactly_if_its_outer_rows_do() {
+    let way = Way { more: "SET 'table.exec.state.ttl' = '5 s';", ..STREAMING };
+    let ranked = "(SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts) AS rn FROM a) x";
+    let exists = "EXISTS (SELECT * FROM b WHERE b.k = x.k AND b.n > x.n)";
+    let insert = |query: String| plan(&way, &format!("INSERT INTO inserts SELECT k FROM {query}"));
+    assert!(insert(format!("{ranked} WHERE rn = 1 AND {exists}")).unwrap().concat().contains("type=[semi]"));
+    let error = insert(format!("(SELECT * FROM {ranked} WHERE {exists}) WHERE rn <= 3")).unwrap_err();
+    assert!(error.contains("accepts only inserts"), "{error}");
+}
+
+#[test]
 fn the_former_planner_takes_state_ttl_hints_and_shares_what_it_did() {
     let former = "SET 'table.optimizer.former-planner' = 'true'; SET 'table.exec.state.ttl' = '5 s';";
     let join = |hint: &str| format!("SELECT /*+ STATE_TTL({hint}) */ a.n FROM a JOIN b ON a.k = b.k");
@@ -141,13 +222,15 @@ fn the_former_planner_takes_state_ttl_hints_and_shares_what_it_did() {
 }
 
 #[test]
-fn a_time_to_live_neither_loses_nor_repeats_the_outer_rows() {
+fn keys_that_last_neither_lose_nor_repeat_the_outer_rows() {
     let table = "SET 'table.exec.state.ttl' = '100 ms'; CREATE TABLE t (id BIGINT, k AS id * 0) WITH ('connector' = 'datagen',
         'rows-per-second' = '100', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '60');";
-    for more in ["", "SET 'table.optimizer.former-planner' = 'true';"] {
+    let hinted = "/*+ STATE_TTL('t' = '0 s') */ DISTINCT";
+    for (more, hint) in [("", hinted), ("SET 'table.optimizer.former-planner' = 'true';", "")] {
         // A key that keeps coming, and one that returns.
         for test in ["id > 0", "id IN (1, 50)"] {
-            let sql = format!("SELECT id FROM t WHERE id > 30 AND k IN (SELECT k FROM t WHERE {test})");
+            let sql =
+                format!("SELECT id FROM t WHERE id > 30 AND k IN (SELECT {hint} k FROM t WHERE {test})");
             let rows = Way { more, batch_rows: 1, ..STREAMING }.table(table, &sql).unwrap();
             assert_eq!(rows[1..], Vec::from_iter((31..=60).map(|id| id.to_string())), "{more} {test}");
         }

@@ -6,7 +6,7 @@ use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::Result;
 
 use super::interval::Expiry;
-use super::streaming::StreamingJoin;
+use super::spec::StreamingJoin;
 use crate::row::narrow;
 use crate::state::Ttl;
 use crate::stateful::{Spec, Stateful};

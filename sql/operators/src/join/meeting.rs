@@ -4,10 +4,18 @@ use std::ops::Range;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, Kinds, RowKind};
 use flott_schema::Result;
+use serde::{Deserialize, Serialize};
 
 use super::changes::Change;
 use super::pairs::{PADDING, Shape, Stored, gather};
 use crate::row::{BATCH_ROWS, Output, is_added};
+
+/// Which left rows a semi join emits. It emits each once, padded.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Semi {
+    Matched,
+    Unmatched,
+}
 
 /// A change, and stored rows that it has yet to be compared with.
 pub struct Run {
@@ -24,6 +32,7 @@ pub struct Meeting {
     pub matches: Vec<u64>,
     /// Whether unmatched rows of this side and of the stored side are padded right away.
     pads: [bool; 2],
+    semi: Option<Semi>,
     runs: Vec<Run>,
     next: usize,
 }
@@ -43,8 +52,8 @@ impl Emitted {
 }
 
 impl Meeting {
-    pub fn new(side: usize, batch: ChangeBatch, pads: [bool; 2]) -> Self {
-        Meeting { side, matches: vec![0; batch.len()], batch, pads, runs: Vec::new(), next: 0 }
+    pub fn new(side: usize, batch: ChangeBatch, pads: [bool; 2], semi: Option<Semi>) -> Self {
+        Meeting { side, matches: vec![0; batch.len()], batch, pads, semi, runs: Vec::new(), next: 0 }
     }
 
     pub fn start(&mut self, runs: Vec<Run>) {
@@ -123,7 +132,7 @@ impl Meeting {
             true => [RowKind::UpdateBefore, RowKind::UpdateAfter],
             false => [RowKind::Delete, RowKind::Insert],
         };
-        let mut found = [0; 2];
+        let (mut found, shows_matched) = ([0; 2], self.semi == Some(Semi::Matched));
         for other in span {
             let [had, has] = [old, new].map(|row| row != PADDING && tested.next() == Some(true));
             let count = counts.get_mut(other as usize);
@@ -132,7 +141,13 @@ impl Meeting {
             let had = had && before != Some(0);
             count.into_iter().for_each(|count| *count = *count + u64::from(has) - u64::from(had));
             found = [found[0] + u64::from(had), found[1] + u64::from(has)];
-            if had && has {
+            if self.semi.is_some() {
+                // A stored left row gets its first match.
+                if has && before == Some(0) {
+                    let kind = if shows_matched { RowKind::Insert } else { RowKind::Delete };
+                    emitted.push(kind, [PADDING, other]);
+                }
+            } else if had && has {
                 emitted.push(halves[0], [old, other]);
                 emitted.push(halves[1], [new, other]);
             } else if had {
@@ -148,13 +163,13 @@ impl Meeting {
             }
         }
         let is_padded = self.pads[0] && *is_last && run < self.next;
-        let lacks = [(old, found[0]), (new, found[1])].map(|(row, found)| {
+        let is_shown = [(old, found[0]), (new, found[1])].map(|(row, found)| {
             self.matches.get_mut(row as usize).is_some_and(|matches| {
                 *matches += found;
-                is_padded && *matches == 0
+                is_padded && (*matches > 0) == shows_matched
             })
         });
-        match lacks {
+        match is_shown {
             [true, true] => {
                 emitted.push(halves[0], [old, PADDING]);
                 emitted.push(halves[1], [new, PADDING]);

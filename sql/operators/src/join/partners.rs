@@ -15,12 +15,19 @@ pub const COUNT_BYTES: usize = 8;
 /// The pages of hot keys are decoded in chunks of about this size.
 const CHUNK_BYTES: usize = if cfg!(test) { 100 } else { 512 << 10 };
 
+/// For a stored row that starts with its match count.
+pub fn has_match(row: &[u8]) -> bool {
+    !row.starts_with(&[0; COUNT_BYTES])
+}
+
 pub struct Partners {
     pub decoded: Output,
     pub bytes: usize,
-    /// Whether a row starts with its match count, and whether its deadline follows.
+    /// A chunk is full at so many rows.
+    pub rows_max: usize,
+    /// Whether a row starts with its match count, and whether a number follows: its deadline, or its count in a set.
     has_count: bool,
-    has_deadline: bool,
+    has_number: bool,
     /// Each row's match count as it is stored, and its offset there.
     counts: Vec<u64>,
     offsets: Vec<usize>,
@@ -28,9 +35,18 @@ pub struct Partners {
 }
 
 impl Partners {
-    pub fn new(types: &[Type], has_count: bool, has_deadline: bool) -> Self {
+    pub fn new(types: &[Type], has_count: bool, has_number: bool) -> Self {
         let (counts, offsets, places) = Default::default();
-        Partners { decoded: Output::new(types), bytes: 0, has_count, has_deadline, counts, offsets, places }
+        Partners {
+            decoded: Output::new(types),
+            bytes: 0,
+            rows_max: BATCH_ROWS,
+            has_count,
+            has_number,
+            counts,
+            offsets,
+            places,
+        }
     }
 
     pub fn rows(&self) -> u32 {
@@ -58,7 +74,7 @@ impl Partners {
                 return;
             }
             self.bytes += row.len() + 1;
-            if self.has_deadline && row.is_empty() {
+            if self.has_number && row.is_empty() {
                 // It marks a key with slices.
                 return;
             }
@@ -69,7 +85,7 @@ impl Partners {
                 self.offsets.push(offset);
                 row = rest;
             }
-            if self.has_deadline {
+            if self.has_number {
                 take_int(&mut row);
             }
             self.decoded.push(RowKind::Insert, &[key, row]);
@@ -90,7 +106,7 @@ impl Partners {
     }
 
     pub fn is_full(&self) -> bool {
-        self.bytes >= CHUNK_BYTES || self.decoded.rows() >= BATCH_ROWS
+        self.bytes >= CHUNK_BYTES || self.decoded.rows() >= self.rows_max
     }
 
     pub fn finish(&mut self) -> Result<Stored> {

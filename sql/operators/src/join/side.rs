@@ -5,6 +5,7 @@
 //! | `Lists` | In the list of their key. |
 //! | `Log` | Appended to their key without reading it. Those of a hot key, and rows that expire, go to a list. |
 //! | `Timed` | In the value of their key. Those of a hot key go to a list for each slice of time. |
+//! | `Set` | One in the value of its key, with their number. |
 
 use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
@@ -22,6 +23,7 @@ pub enum Layout {
     Lists(Option<Identity>),
     Log,
     Timed,
+    Set,
 }
 
 /// Some rows of a key.
@@ -54,13 +56,15 @@ impl Found {
 }
 
 pub struct Side {
-    /// A log, or the values of an interval join.
+    /// A log, a set, or the values of an interval join.
     pub flat: RecordTable,
     pub lists: Lists,
     /// Whether new rows go to `flat` first.
     writes_flat: bool,
     /// Whether `flat` and `lists` may have rows under the join's keys.
     is_used: [bool; 2],
+    /// Whether [`Self::find`] renews the keys that it finds.
+    renews: bool,
     saved: Maxima,
     log_bytes: usize,
 }
@@ -78,6 +82,7 @@ impl Side {
         // Snapshots without these flags have all rows in the log.
         let had_log =
             used[0] > 0 || used[0] < 0 && ctx.state.as_ref().is_some_and(|state| state.is_restored());
+        let renews = matches!(layout, Layout::Set) && ttl_ms.is_some();
         let (flat, lists, writes_flat, is_used) = match layout {
             Layout::Lists(identity) => (
                 RecordTable::default(),
@@ -91,8 +96,8 @@ impl Side {
                 ttl_ms.is_none(),
                 [had_log || ttl_ms.is_none(), used[1] > 0 || ttl_ms.is_some()],
             ),
-            Layout::Timed => (
-                RecordTable::open(ctx, name, budget)?,
+            Layout::Timed | Layout::Set => (
+                RecordTable::open(ctx, name, &budget.expiring(ttl_ms.filter(|_| renews)))?,
                 Lists::open(ctx, &more, budget, None, None)?,
                 true,
                 [true, false],
@@ -100,7 +105,7 @@ impl Side {
         };
         let budget_bytes = ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes());
         let log_bytes = (budget_bytes / LOG_SHARE).clamp(1, LOG_BYTES_MAX);
-        Ok(Side { flat, lists, writes_flat, is_used, saved, log_bytes })
+        Ok(Side { flat, lists, writes_flat, is_used, renews, saved, log_bytes })
     }
 
     /// The table whose slots [`Self::touch`] gives.
@@ -168,7 +173,11 @@ impl Side {
             let slots = probe(&mut self.flat)?;
             self.flat.fetch()?;
             for (found, slot) in all.iter_mut().zip(slots) {
-                found.at_hand[0] = slot.filter(|slot| !self.flat.get(*slot).2.is_empty()).map(Place::Flat);
+                let slot = slot.filter(|slot| !self.flat.get(*slot).2.is_empty());
+                if let Some(slot) = slot.filter(|_| self.renews) {
+                    self.flat.value_mut(slot);
+                }
+                found.at_hand[0] = slot.map(Place::Flat);
             }
         }
         if self.is_used[1] {

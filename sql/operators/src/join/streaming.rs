@@ -1,4 +1,4 @@
-//! The symmetric hash join of two changelogs, and the interval join.
+//! The symmetric hash join of two changelogs, also as a semi join, and the interval join.
 //!
 //! A stored row starts with its match count if its side is outer. A batch first meets the partners that are at hand,
 //! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities, a `search` picks among those.
@@ -9,89 +9,29 @@ use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::{Error, Result};
-use serde::{Deserialize, Serialize};
 
 use super::changes::{Change, cancel, changes, starts_update};
 use super::deferred::{Deferral, Deferred, PARTNERS_MIN};
-use super::interval::{Expiry, Interval};
+use super::extremes;
+use super::interval::Interval;
 use super::meeting::{Meeting, Run};
-use super::pairs::{PADDING, Shape, Stored, part_rows};
-use super::partners::{COUNT_BYTES, Partners};
+use super::pairs::{PADDING, Stored, part_rows};
+use super::partners::{Partners, has_match};
 use super::search::{SMALL_LOG_BYTES, Search, Visits};
-use super::side::{Found, Layout, Place, Side};
+use super::set;
+use super::side::{Found, Place, Side};
+use super::spec::StreamingJoin;
 use crate::amend::{Matched, match_retractions};
 use crate::batch::join::ordered::Limits;
-use crate::lists::{Identity, Lists, is_long};
-use crate::row::{Encoded, Encoder, is_added};
+use crate::lists::{Lists, is_long};
+use crate::row::{BATCH_ROWS, Encoded, Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// The pages of so many changes fit the cache of a core.
 const PRELOADED: usize = if cfg!(test) { 2 } else { 128 };
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct StreamingJoin {
-    pub shape: Shape,
-    /// Whether each input has retractions.
-    pub retracts: [bool; 2],
-    /// The columns of each input in which a retraction may differ from its row. No key is among them.
-    pub varying: [Vec<usize>; 2],
-    /// Of an interval join, whose outer rows are padded when they expire.
-    pub expiry: Option<[Expiry; 2]>,
-    /// A unique key of each input, if one is known. It only makes updates cheaper.
-    #[serde(default)]
-    pub unique: [Vec<usize>; 2],
-    /// Whether changes that cancel within a batch emit nothing. See [`Repeating`](crate::stateful::Repeating).
-    #[serde(default)]
-    pub cancels: bool,
-    /// Whether changes with many partners may wait for those that cancel them. It is set for each start.
-    #[serde(skip)]
-    pub deferral: Deferral,
-}
-
-impl StreamingJoin {
-    /// A join that knows no more of its inputs than this.
-    pub fn new(
-        shape: Shape,
-        retracts: [bool; 2],
-        varying: [Vec<usize>; 2],
-        expiry: Option<[Expiry; 2]>,
-    ) -> Self {
-        StreamingJoin {
-            shape,
-            retracts,
-            varying,
-            expiry,
-            unique: Default::default(),
-            cancels: false,
-            deferral: Deferral::Never,
-        }
-    }
-
-    fn is_log(&self, side: usize) -> bool {
-        !self.retracts[side] && !self.shape.outer[side] && self.expiry.is_none()
-    }
-
-    fn count_bytes(&self, side: usize) -> usize {
-        if self.shape.outer[side] { COUNT_BYTES } else { 0 }
-    }
-
-    fn layout(&self, side: usize) -> Layout {
-        let (keys, header) = (self.shape.keys(), self.count_bytes(side));
-        let stored = |columns: &[usize]| Vec::from_iter(columns.iter().filter_map(|at| at.checked_sub(keys)));
-        let (varying, unique) = (stored(&self.varying[side]), stored(&self.unique[side]));
-        let types = &self.shape.types[side][keys..];
-        match self.retracts[side] {
-            _ if self.expiry.is_some() => Layout::Timed,
-            _ if self.is_log(side) => Layout::Log,
-            false => Layout::Lists(None),
-            true if varying.is_empty() && !unique.is_empty() => {
-                Layout::Lists(Some(Identity::keyed(header, types, &unique)))
-            }
-            true => Layout::Lists(Some(Identity::outside(header, types, &varying))),
-        }
-    }
-}
+/// Rows that need only one match meet so many partners first, and twice as many in each further chunk.
+const FIRST_CHUNK_ROWS: usize = 16;
 
 /// Which rows some changes meet, from a place on.
 #[derive(Clone, PartialEq)]
@@ -119,6 +59,8 @@ struct Part {
     limits: Vec<Limits>,
     /// The changes in `later`, which can only be padded after it.
     unfinished: Vec<Change>,
+    /// The most stored rows in the next chunk.
+    chunk_rows: usize,
 }
 
 struct Joining {
@@ -145,17 +87,19 @@ struct Joining {
 impl Spec for StreamingJoin {
     fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let (budget, shape) = (Budget::default(), &self.shape);
-        let side = |side: usize, name: &str| Side::open(ctx, name, &budget, ttl.of(side), self.layout(side));
+        let side = |side: usize, name: &str| {
+            Side::open(ctx, name, &budget, self.ttl_ms(side, ttl), self.layout(side))
+        };
         let idle = ["left", "right"].into_iter().filter(|_| self.expiry.is_none());
-        let partners = |at: usize| Partners::new(&shape.types[at], shape.outer[at], self.expiry.is_some());
-        let ordered = shape.condition.as_ref().filter(|on| on.has_operands() && self.expiry.is_none());
+        let partners = |at: usize| Partners::new(&shape.types[at], shape.outer[at], self.has_number(at));
+        let ordered = |at| shape.condition.as_ref().filter(|on| on.has_operands() && !self.has_number(at));
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
             // An update that changes nothing still renews its row, here and in later operators.
             spec: StreamingJoin { cancels: self.cancels && ttl == Ttl::default(), ..self.clone() },
             sides: [side(0, "left")?, side(1, "right")?],
             partners: [0, 1].map(partners),
-            searches: [0, 1].map(|at| ordered.map(|on| Search::new(ctx, at, on.clone(), partners(at)))),
+            searches: [0, 1].map(|at| ordered(at).map(|on| Search::new(ctx, at, on.clone(), partners(at)))),
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
             idle_timers: idle.map(|name| Deadlines::open(ctx, name)).collect::<Result<_>>()?,
             waiting: None,
@@ -202,6 +146,21 @@ impl Joining {
             match_retractions(batch, decoded, &self.spec.varying[side])?;
         live_stored.into_iter().try_for_each(|at| lists.list(taken[at].0).push(&taken[at].1))?;
         Ok((batch, live_own.into_iter().map(|new| Change { old: PADDING, new: new as u32 }).collect()))
+    }
+
+    /// Removes the left rows of a semi join that a batch retracts. Returns what is left to store, and the retractions
+    /// of rows that had a match. That partner may have expired since.
+    fn take_retracted(&mut self, changes: &[Change], slots: &[u32]) -> Result<(Vec<Change>, Vec<u32>)> {
+        let (mut rest, mut matched) = (changes.to_vec(), Vec::new());
+        for change in rest.iter_mut().filter(|change| change.old != PADDING) {
+            let list = self.sides[0].lists.list(slots[change.old as usize]);
+            if let Some(item) = list.take(self.items.get(change.old))? {
+                matched.extend(has_match(item).then_some(change.old));
+                change.old = PADDING;
+            }
+        }
+        rest.retain(|change| change.rows().next().is_some());
+        Ok((rest, matched))
     }
 
     /// Takes out the changes that wait, with the slots that they would have probed.
@@ -255,6 +214,12 @@ impl Joining {
         } else if self.spec.cancels && self.spec.retracts[side] {
             cancel(&mut changes, &slots, slot_count, &self.items);
         }
+        let mut matched = Vec::new();
+        if self.spec.needs_one_match(side) && self.spec.retracts[side] {
+            let rest;
+            (rest, matched) = self.take_retracted(&changes, &slots)?;
+            amended = Some(rest);
+        }
         let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
         let (nulls, mut is_probed) = (spec.shape.null_keys(batch.columns()), vec![false; slot_count]);
         for row in changes.iter().map(|change| change.row()) {
@@ -265,7 +230,7 @@ impl Joining {
         // A search meets few of the partners.
         let may_wait =
             self.defers && spec.cancels && spec.retracts[side] && self.searches[1 - side].is_none();
-        if may_wait && amended.is_none() && !self.has_waited {
+        if may_wait && amended.is_none() && !self.has_waited && spec.set != Some(side) {
             self.defer((side, &batch, &slots), &mut changes, &mut probed);
         }
         let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
@@ -305,7 +270,8 @@ impl Joining {
             Run { change, candidates, is_last }
         };
         let pads = [side, 1 - side].map(|side| spec.shape.outer[side] && spec.expiry.is_none());
-        let mut meeting = Meeting::new(side, batch, pads);
+        let mut meeting = Meeting::new(side, batch, pads, spec.semi);
+        matched.into_iter().for_each(|row| meeting.matches[row as usize] = 1);
         meeting.start(changes.iter().map(run).collect());
         if let Some(interval) = self.interval.as_ref().filter(|_| !later.is_empty()) {
             let changes = unfinished.iter().map(|change| (slots[change.row()], *change));
@@ -313,7 +279,8 @@ impl Joining {
             later = slices.map(|(slot, place, changes)| (slot, place, Reach::All, changes)).collect();
         }
         let (changes, stored) = (amended.unwrap_or(changes), partners.finish()?);
-        Ok(Part { meeting, slots, changes, stored, later, limits: Vec::new(), unfinished })
+        let chunk_rows = if spec.needs_one_match(side) { FIRST_CHUNK_ROWS } else { BATCH_ROWS };
+        Ok(Part { meeting, slots, changes, stored, later, limits: Vec::new(), unfinished, chunk_rows })
     }
 
     /// Goes on to the next chunk of stored rows. Returns `false` if the part is joined.
@@ -324,11 +291,24 @@ impl Joining {
         if part.unfinished.is_empty() {
             return Ok(false);
         }
+        (partners.rows_max, part.chunk_rows) = (part.chunk_rows, BATCH_ROWS.min(2 * part.chunk_rows));
         while !partners.is_full()
             // A block that is twice in a chunk would have two copies of its match counts.
-            && let Some((slot, place, reach, changes)) =
+            && let Some((slot, place, mut reach, mut changes)) =
                 part.later.pop_front_if(|(_, _, reach, _)| *reach != Reach::SearchedAgain || runs.is_empty())
         {
+            if self.spec.needs_one_match(part.meeting.side) {
+                let is_open =
+                    |change: &Change| change.rows().any(|row| part.meeting.matches[row as usize] == 0);
+                if let Reach::Block(hashes) = &mut reach {
+                    let mut are_open = changes.iter().map(is_open);
+                    hashes.retain(|_| are_open.next() == Some(true));
+                }
+                changes.retain(is_open);
+                if changes.is_empty() {
+                    continue;
+                }
+            }
             let (key, batch) = (own.keys().get(slot).1, (&part.meeting.batch, &mut part.limits));
             if matches!(reach, Reach::Searched | Reach::SearchedAgain)
                 && let Some(search) = &mut self.searches[1 - part.meeting.side]
@@ -375,9 +355,18 @@ impl Joining {
 
     /// Applies a joined part to its own side.
     fn store(&mut self, Part { meeting, slots, mut changes, .. }: Part) -> Result<()> {
+        let drops_matched = self.spec.semi.is_some() && !self.spec.retracts[0];
+        if drops_matched && meeting.side == 1 {
+            // Where rows wait for a later one, the oldest match first.
+            self.sides[0].lists.drop_first(has_match)?;
+        }
         let (spec, own, batch) = (&self.spec, &mut self.sides[meeting.side], &meeting.batch);
         if let Some(interval) = &mut self.interval {
             return interval.store(&meeting, &slots, own);
+        }
+        // It was stored when it was counted.
+        if spec.set == Some(meeting.side) {
+            return Ok(());
         }
         // A row with a null key never matches.
         let nulls = spec.shape.null_keys(batch.columns());
@@ -390,7 +379,8 @@ impl Joining {
                 is_needed,
             );
         }
-        changes.retain(|change| is_needed(change.row()));
+        let is_done = |row: usize| drops_matched && meeting.side == 0 && meeting.matches[row] > 0;
+        changes.retain(|change| is_needed(change.row()) && !is_done(change.row()));
         let is_partial = own.lists.pages.is_partial();
         if is_partial {
             // The pages of a list are then read once, and together with their neighbours in the backend.
@@ -420,7 +410,15 @@ impl Joining {
 }
 
 impl Stateful for Joining {
-    fn process(&mut self, input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+    fn process(&mut self, input: usize, mut batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        if self.spec.set == Some(input) {
+            let (side, keys) = (&mut self.sides[input], self.spec.shape.keys());
+            let slots = side.touch(&Keys::of(&batch, keys, &self.ctx)?)?;
+            batch = set::count(&mut side.flat, &batch, &slots, keys)?;
+        } else if input == 1 && !self.spec.extremes.is_empty() {
+            let keys = Keys::of(&batch, self.spec.shape.keys(), &self.ctx)?;
+            batch = extremes::of(&batch, &keys, &self.spec.extremes)?;
+        }
         (self.waiting, self.has_waited) = (Some((input, batch)), false);
         self.resume(out).map(drop)
     }

@@ -4,7 +4,7 @@ use flott_types::Type;
 
 use super::multi::MultiJoin;
 use super::partners::COUNT_BYTES;
-use super::streaming::StreamingJoin;
+use super::spec::StreamingJoin;
 use super::window::WindowJoin;
 use crate::lists::stored_rows;
 use crate::row::token::{pairs, take_int};
@@ -12,17 +12,17 @@ use crate::view::View;
 
 const SIDES: [&str; 2] = ["left", "right"];
 
-fn side(name: String, keys: usize, types: &[Type], has_count: bool, has_deadline: bool) -> (String, View) {
+fn side(name: String, keys: usize, types: &[Type], has_count: bool, has_number: bool) -> (String, View) {
     let tables = [name.clone(), format!("{name}.more")];
     let view = View::new(keys, types.into(), move |group, emit| {
         tables.iter().try_for_each(|table| {
             stored_rows(group, table, &mut |key, mut row| {
                 // It marks a key with slices.
-                if has_deadline && row.is_empty() {
+                if has_number && row.is_empty() {
                     return Ok(());
                 }
                 row = &row[if has_count { COUNT_BYTES } else { 0 }..];
-                if has_deadline {
+                if has_number {
                     take_int(&mut row);
                 }
                 emit(&[key, row])
@@ -37,7 +37,7 @@ impl StreamingJoin {
         let shape = &self.shape;
         (0..2)
             .map(|at| {
-                side(SIDES[at].into(), shape.keys(), &shape.types[at], shape.outer[at], self.expiry.is_some())
+                side(SIDES[at].into(), shape.keys(), &shape.types[at], shape.outer[at], self.has_number(at))
             })
             .collect()
     }

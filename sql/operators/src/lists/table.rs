@@ -64,6 +64,16 @@ impl Lists {
         self.pages.last(self.keys.get(slot).2)
     }
 
+    /// Removes rows from the front of each list of this batch, while they pass a test.
+    pub fn drop_first(&mut self, test: fn(&[u8]) -> bool) -> Result<()> {
+        for slot in self.keys.slots() {
+            while self.pages.first(self.keys.get(slot).2)?.is_some_and(test) {
+                self.pages.take_first(self.keys.value_mut(slot), |entry| test(entry.item))?;
+            }
+        }
+        Ok(())
+    }
+
     pub fn freeze(&mut self) -> Result<()> {
         self.keys.freeze()?;
         self.pages.freeze()

@@ -10,6 +10,9 @@ use crate::exprs::ExprExt;
 /// Reads a parameter. It is no column, so that filters and joins treat it as the constant that it is to them.
 const PARAMETER: &str = "$OUTER";
 
+/// The hint of a [key set](Rel::key_set) that the join above may store in its place, and then let expire.
+pub const JOINED_KEYS: [Option<i64>; 2] = [Some(0); 2];
+
 pub fn parameter(scope: usize, at: usize, ty: Type) -> Expr {
     let place = [scope, at].map(|number| Expr::bigint(number as i64));
     Expr { kind: ExprKind::Call(PARAMETER, place.into()), ty }
@@ -43,7 +46,9 @@ impl Rel {
     pub fn semi_join(inputs: [Rel; 2], kind: super::Semi, on: Vec<Expr>) -> Rel {
         let plain = |field: &Field| Field { role: Role::Plain, ..field.clone() };
         let fields = inputs[0].fields.iter().map(plain).collect();
-        Rel::over(Op::SemiJoin { kind, on }, inputs.into(), fields)
+        let mut rel = Rel::over(Op::SemiJoin { kind, on }, inputs.into(), fields);
+        rel.updates |= !rel.is_batch && kind != super::Semi::Matched;
+        rel
     }
 
     /// The distinct keys of a subquery, which never expire. The join above would lose a key that is still in use, since it

@@ -66,12 +66,12 @@ impl Rel {
                 let (right, left) = (self.inputs.remove(1), self.inputs.remove(0));
                 Rel::filtered_join([left, right], outer, on, conditions)
             }
-            Op::SemiJoin { .. } => {
+            Op::SemiJoin { kind, on } => {
                 // Below it a condition would see rows that it drops. Only a missing key is worth that risk.
                 let lacks_key = has_cross_join(&self.inputs[0]);
                 let (pushed, kept) = split(&|one| lacks_key || !one.can_fail());
-                self.inputs[0] = self.inputs[0].take().filter(pushed);
-                (self, kept)
+                let (right, left) = (self.inputs.remove(1), self.inputs.remove(0));
+                (Rel::semi_join([left.filter(pushed), right], kind, on), kept)
             }
             Op::Unnest(_) | Op::Temporal(_) => self.filter_first_input(conditions),
             _ => (self, conditions),

@@ -37,6 +37,9 @@ impl Rel {
             Op::Over(over) => inputs.remove(0).analyze(over.clone()),
             Op::Unnest(unnest) => inputs.remove(0).unnest(unnest.clone()),
             Op::Join { outer, on } => Rel::join([inputs.remove(0), inputs.remove(0)], *outer, on.clone()),
+            Op::SemiJoin { kind, on } => {
+                Rel::semi_join([inputs.remove(0), inputs.remove(0)], *kind, on.clone())
+            }
             Op::Rank { partition, order, limit: Some(1) } => {
                 let [key] = &order[..] else { return None };
                 let (time, role) = (key.expr.as_column()?, inputs[0].role_of(&key.expr));

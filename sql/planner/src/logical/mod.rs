@@ -16,7 +16,7 @@ mod reuse;
 mod temporal;
 mod unnest;
 
-pub use apply::{as_parameter, has_parameter, parameter};
+pub use apply::{JOINED_KEYS, as_parameter, has_parameter, parameter};
 pub use chain::{Chain, Member};
 pub use filter::limit_in;
 pub use join::{JoinKey, Joining, Method, of_one_side, shifted_column};

@@ -232,7 +232,7 @@ pub enum Op {
         outer: [bool; 2],
         on: Vec<Expr>,
     },
-    /// The rows of the left input that have, or lack, a partner in the right one. Only for batch operators.
+    /// The rows of the left input that have, or lack, a partner in the right one. `NotIn` is only for batch operators.
     SemiJoin {
         kind: Semi,
         /// Over the columns of both inputs.

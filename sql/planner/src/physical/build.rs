@@ -31,7 +31,7 @@ use super::plan::Plan;
 use super::scan::Scans;
 use super::stateless::{Assigning, Calc};
 use super::stored::novelty;
-use crate::exprs::all_of;
+use crate::exprs::{all_of, may_fail_in_passing};
 use crate::former::Feature;
 use crate::table::wall_clock_ms;
 
@@ -88,7 +88,7 @@ impl Plan {
                     if retracts
                         && !self.settings.is_batch
                         && filter.iter().chain(project).any(|expr| {
-                            passing::may_fail_in_passing(expr) || self.sends_letters(at) && expr.can_fail()
+                            may_fail_in_passing(expr) || self.sends_letters(at) && expr.can_fail()
                         })
                     {
                         let (rows, failures) =

@@ -13,8 +13,8 @@ use flott_types::connector::Changelog;
 
 use super::node::{Node, Step};
 use super::operator::Operator;
-use super::passing::may_fail_in_passing;
 use super::plan::Plan;
+use crate::exprs::may_fail_in_passing;
 use crate::former::Feature;
 
 /// What dropped changes mean to a reader of a node. Of several readers, the last in this order decides.

@@ -4,19 +4,19 @@ use flott_expr::Expr;
 use flott_schema::{Error, Result};
 use flott_syntax::{Span, located};
 use flott_table::batch::join::JoinKind;
-use flott_table::join::{Shape, StreamingJoin, WindowJoin};
+use flott_table::join::{Semi, Shape, StreamingJoin, WindowJoin};
+use flott_table::row::SortKey;
 use flott_table::state::Emit;
 use flott_types::connector::Changelog;
 
 use super::drift::{Drift, Varies};
-use super::keys::joined;
+use super::keys::{Key, joined};
 use super::lower::Lowering;
 use super::node::{Node, State, Step, joined_names};
 use super::operator::Operator;
-use super::passing::may_fail_in_passing;
 use super::prefilter::Candidate;
-use crate::exprs::{ExprExt, all_of, columns, intern};
-use crate::logical::{JoinKey, Joining, Method, Op, Rel};
+use crate::exprs::{ExprExt, all_of, columns, intern, is_plain_key, may_fail_in_passing};
+use crate::logical::{self, JoinKey, Joining, Method, Op, Rel, of_one_side};
 
 /// Whether a relation never has more than a fixed number of rows.
 fn is_small(rel: &Rel) -> bool {
@@ -43,6 +43,28 @@ pub(super) fn lay_out(
         };
     }
     positions
+}
+
+/// The orders of a semi join's right rows whose first ones decide, if only one comparison reads them. Adds its operand to their layout.
+fn extremes(rest: &[Expr], left_width: usize, layout: &mut Vec<Expr>) -> Option<Vec<SortKey>> {
+    let reads_right = |one: &&Expr| columns([*one]).last().is_some_and(|last| *last >= left_width);
+    let [only] = Vec::from_iter(rest.iter().filter(reads_right))[..] else { return None };
+    let (name, [one, other]) = only.as_call()? else { return None };
+    let (is_right_first, value) = match (of_one_side(one, left_width)?, of_one_side(other, left_width)?) {
+        ((0, _), (1, value)) => (false, value),
+        ((1, value), (0, _)) => (true, value),
+        _ => return None,
+    };
+    let directions = match name {
+        "<" | "<=" => vec![!is_right_first],
+        ">" | ">=" => vec![is_right_first],
+        "<>" => vec![false, true],
+        _ => return None,
+    };
+    let column = (one.ty == other.ty && is_plain_key(&value)).then(|| intern(layout, value))?;
+    Some(
+        directions.into_iter().map(|descending| SortKey { column, descending, nulls_first: false }).collect(),
+    )
 }
 
 /// `names` are those of both layouts.
@@ -78,7 +100,35 @@ impl Lowering<'_> {
         if let Some(node) = self.dynamic_filter(rel, (outer, on), &joining, needed)? {
             return Ok(node);
         }
-        let Joining { keys, rest, mut method } = joining;
+        self.stored_join(rel, (outer, on), joining, None, needed)
+    }
+
+    /// It is a left join that emits no pairs.
+    pub(super) fn streaming_semi_join(
+        &self,
+        rel: &Rel,
+        kind: logical::Semi,
+        on: &[Expr],
+        needed: &[usize],
+    ) -> Result<Node> {
+        let semi = match kind {
+            logical::Semi::Matched => Semi::Matched,
+            logical::Semi::Unmatched => Semi::Unmatched,
+            logical::Semi::NotIn => return Err(Error::internal("NOT IN is a semi join on a stream")),
+        };
+        // An interval join would drop late rows.
+        let joining = Joining { method: Method::Regular, ..Joining::of(&rel.inputs, on) };
+        self.stored_join(rel, ([true, false], on), joining, Some(semi), needed)
+    }
+
+    fn stored_join(
+        &self,
+        rel: &Rel,
+        (outer, on): ([bool; 2], &[Expr]),
+        Joining { keys, rest, mut method }: Joining,
+        semi: Option<Semi>,
+        needed: &[usize],
+    ) -> Result<Node> {
         // Joins for subqueries have no position. They have one row per key, or only rows with NULLs on one side.
         if method == Method::Regular
             && keys.is_empty()
@@ -97,16 +147,21 @@ impl Lowering<'_> {
             });
         }
         let positions = lay_out(&rel.inputs, &rest, needed, &mut layouts);
+        let extremes =
+            semi.and_then(|_| extremes(&rest, rel.inputs[0].width(), &mut layouts[1])).unwrap_or_default();
         let is_inner = outer == [false; 2];
         let may_wait = is_inner && matches!(method, Method::Regular | Method::Lookup);
         let may_send = may_wait || is_inner && matches!(method, Method::Interval(_));
         let (rest, later) = self.split_failing(rel, &rest, may_wait, may_send);
         let input = |side: usize| -> Result<Node> {
             // Without chaining a prefilter adds an edge, and unaligned checkpoints identify edges by number.
-            let may_drop = !outer[side] && !self.settings.without_rules && !self.settings.without_chaining;
+            let may_drop = !outer[side]
+                && semi.is_none()
+                && !self.settings.without_rules
+                && !self.settings.without_chaining;
             let layout = &layouts[side];
             let mut input = self.compute(&rel.inputs[side], &[], layout, true)?;
-            if method == Method::Regular {
+            if method == Method::Regular && semi.is_none() {
                 input.make_matchable(keys.len())
             } else {
                 input.pin()
@@ -120,11 +175,13 @@ impl Lowering<'_> {
         let (left, right) = (input(0)?, input(1)?);
         let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);
         let condition = all_of(rest).map(|all| all.remap(|at| positions[at]));
-        let mut detail = format!(
-            "type=[{}], on=[{}]",
-            ["inner", "left", "right", "full"][usize::from(outer[0]) + 2 * usize::from(outer[1])],
-            show_condition(&keys, &condition, &names, left.names.len()),
-        );
+        let ty = match semi {
+            Some(Semi::Matched) => "semi",
+            Some(Semi::Unmatched) => "anti",
+            None => ["inner", "left", "right", "full"][usize::from(outer[0]) + 2 * usize::from(outer[1])],
+        };
+        let mut detail =
+            format!("type=[{ty}], on=[{}]", show_condition(&keys, &condition, &names, left.names.len()));
         let shape = Shape {
             null_safe: keys.iter().map(|key| key.null_safe).collect(),
             types: types.clone(),
@@ -147,7 +204,10 @@ impl Lowering<'_> {
             columns: [&left, &right].into_iter().zip(outer).flat_map(passed).collect(),
             of_rows: false,
         };
-        let unique = joined([&left.keys[..], &right.keys[..]], left.types.len(), keys.len(), outer);
+        let unique = match semi {
+            Some(_) => left.keys.iter().cloned().map(Key::unordered).collect(),
+            None => joined([&left.keys[..], &right.keys[..]], left.types.len(), keys.len(), outer),
+        };
         let retests = retracts != [false; 2] && !rest.iter().all(Expr::is_deterministic);
         let (kind, step) = match method {
             Method::Lookup => ("LookupJoin", self.loaded_lookup(shape, condition, &right, &mut detail)?),
@@ -195,7 +255,14 @@ impl Lowering<'_> {
             Method::Regular => (
                 "Join",
                 stateful(
-                    Operator::Join { spec: StreamingJoin::new(shape, retracts, varying, None), condition },
+                    Operator::Join {
+                        spec: StreamingJoin {
+                            semi,
+                            extremes,
+                            ..StreamingJoin::new(shape, retracts, varying, None)
+                        },
+                        condition,
+                    },
                     "all rows of both inputs",
                     false,
                 ),

@@ -12,9 +12,8 @@ use super::drift::{Drift, Varies};
 use super::keys::Key;
 use super::node::{Node, State, Step, shorten};
 use super::operator::Operator;
-use super::passing::may_fail_in_passing;
 use super::reuse::ReusedColumns;
-use crate::exprs::{ExprExt, columns, intern};
+use crate::exprs::{ExprExt, columns, intern, may_fail_in_passing};
 use crate::former::Feature;
 use crate::logical::{Chain, Op, Rel};
 use crate::settings::PlannerSettings;
@@ -125,6 +124,7 @@ impl Lowering<'_> {
                 self.multi_join(rel, chain, needed)
             }
             Op::Join { outer, on } => self.join(rel, *outer, on, needed),
+            Op::SemiJoin { kind, on } if !rel.is_batch => self.streaming_semi_join(rel, *kind, on, needed),
             Op::SemiJoin { kind, on } => self.semi_join(rel, *kind, on, needed),
             Op::Temporal(join) => self.temporal_join(rel, join, needed),
             Op::Unnest(unnest) => self.unnest(rel, unnest, needed),

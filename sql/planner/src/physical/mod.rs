@@ -39,6 +39,7 @@ mod remember;
 mod reuse;
 mod runtime_filters;
 mod scan;
+mod sets;
 mod shared_tables;
 mod sharing;
 mod sink;

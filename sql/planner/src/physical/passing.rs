@@ -22,7 +22,7 @@ use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::operator::{Collector, Operator, OutputTag};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
-use flott_expr::{Expr, Program};
+use flott_expr::Program;
 use flott_schema::error::Labels;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_table::join::{Condition, Shape};
@@ -33,7 +33,7 @@ use super::bad_rows::{Blame, in_parts};
 use super::node::Node;
 use super::operator::Operator as PlannedOperator;
 use super::stateless::Calc;
-use crate::exprs::ExprExt;
+use crate::exprs::may_fail_in_passing;
 use crate::settings::PlannerSettings;
 
 /// The list in snapshots. Its items are [`Failure`]s.
@@ -46,15 +46,6 @@ const LETTERS_MAX: usize = 100_000;
 const SEPARATOR: char = '\0';
 /// How long an error lasts before it asks for a checkpoint, or without checkpoints fails the job.
 const PATIENCE_MS: i64 = 1000;
-
-/// Whether a value that a row has only for a moment can make an expression fail.
-pub fn may_fail_in_passing(expr: &Expr) -> bool {
-    expr.as_call().is_some_and(|(name, operands)| {
-        let divides = ["/", "MOD"].contains(&name)
-            && operands.get(1).is_some_and(|by| !crate::exprs::columns([by]).is_empty());
-        (divides || name == "$SINGLE") && expr.can_fail() || operands.iter().any(may_fail_in_passing)
-    })
-}
 
 /// So many rows have come with an error, or have gone if it is negative.
 #[derive(Clone, Debug, Serialize, Deserialize)]

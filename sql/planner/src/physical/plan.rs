@@ -67,7 +67,8 @@ pub(super) fn describe<S>(node: &Node<S>) -> String {
 fn rewritten(mut node: Node, settings: &PlannerSettings) -> Node {
     node.inputs =
         std::mem::take(&mut node.inputs).into_iter().map(|input| rewritten(input, settings)).collect();
-    let rules = [super::batch::rewrite, super::updates::rewrite, super::lifetimes::rewrite];
+    let rules =
+        [super::batch::rewrite, super::updates::rewrite, super::sets::rewrite, super::lifetimes::rewrite];
     rules.into_iter().fold(node, |node, rule| rule(node, settings))
 }
 
@@ -155,6 +156,14 @@ impl Plan {
         (0..inputs.len().max(1)).map(|input| ttl.of(input)).collect()
     }
 
+    /// Whether the rows of an input that does not end never expire in a node.
+    fn keeps_endless_input(&self, at: usize) -> bool {
+        let (node, inputs) = &self.nodes[at];
+        let ends = |side: usize| inputs.get(side).is_some_and(|input| self.nodes[*input].0.is_bounded);
+        !node.is_bounded
+            && self.lifetimes(at).iter().enumerate().any(|(side, ms)| ms.is_none() && !ends(side))
+    }
+
     /// The columns of a query; none for inserts.
     pub fn columns(&self) -> &[Column] {
         &self.columns
@@ -196,12 +205,12 @@ impl Plan {
                 "see docs/book/sql.md for the queries whose state expires, or SET 'table.exec.state.ttl' if results may forget the rows of idle keys"
             }
             false => {
-                "'table.exec.state.ttl' does not apply to all state, such as the keys of IN and EXISTS: see docs/book/sql-state.md"
+                "'table.exec.state.ttl' does not apply to all state, such as the outer values that some subqueries compare: see docs/book/sql-state.md"
             }
         };
         let caution = |text: String| ErrorCode::Caution.error(text);
         let warnings = |(at, (node, _)): (usize, &(Node, _))| {
-            let is_endless = !node.is_bounded && self.lifetimes(at).contains(&None);
+            let is_endless = self.keeps_endless_input(at);
             let grows = node.state().filter(|state| state.bound == Bound::Input && is_endless).map(|state| {
                 let remedy = if node.kind == "Match" {
                     "give the pattern a WITHIN, and use LAST in place of PREV"
@@ -314,17 +323,17 @@ impl Plan {
                 text += " state=[its row of each key, since other statements write the table too]";
             }
             if let Some(state) = node.state() {
-                let unlimited = if node.is_bounded { "bounded by the input" } else { "UNBOUNDED" };
+                let (lifetimes, grows) = (self.lifetimes(at), self.keeps_endless_input(at));
                 let lifetime = |ms: &Option<i64>| match ms {
                     Some(ms) => {
                         format!("expires after {}", format_duration(Duration::from_millis(*ms as u64)))
                     }
-                    None => unlimited.into(),
+                    None => if grows { "UNBOUNDED" } else { "bounded by the input" }.into(),
                 };
                 let mut bounds: Vec<String> = match state.bound {
                     Bound::Constant => vec!["constant".into()],
                     Bound::Time if !self.settings.is_batch => vec!["bounded by time".into()],
-                    _ => self.lifetimes(at).iter().map(lifetime).collect(),
+                    _ => lifetimes.iter().map(lifetime).collect(),
                 };
                 bounds.dedup();
                 _ = write!(text, " state=[{}; {}]", state.contents, bounds.join(" and "));

@@ -87,7 +87,9 @@ fn unite(rel: &mut Rel, parts: Vec<Rel>) {
 fn expand(rel: &mut Rel, joins: usize, settings: &PlannerSettings) {
     let (on, semi) = match &rel.op {
         Op::Join { outer: [false, false], on } => (on, None),
-        Op::SemiJoin { kind: kind @ (Semi::Matched | Semi::Unmatched), on } => (on, Some(*kind)),
+        Op::SemiJoin { kind: kind @ (Semi::Matched | Semi::Unmatched), on } if rel.is_batch => {
+            (on, Some(*kind))
+        }
         _ => return,
     };
     let Some(branches) = branches(rel, on, joins.min(BRANCHES_MAX), settings) else { return };

@@ -56,6 +56,12 @@ fn explain_shows_the_time_to_live() {
             &format!("SELECT /*+ STATE_TTL('y' = '2 s') */ * FROM {join}"),
             "; UNBOUNDED and expires after 2 s]",
         ),
+        ("1 h", "SELECT a FROM t WHERE b NOT IN (SELECT a FROM t)", "distinct=[right])"),
+        (
+            "1 h",
+            "SELECT a FROM t WHERE b IN (SELECT x FROM UNNEST(ARRAY[1, 2]) u (x))",
+            "; expires after 1 h and bounded by the input]",
+        ),
     ] {
         let plan = STREAMING
             .table(&format!("{setup} SET 'table.exec.state.ttl' = '{ttl}';"), &format!("EXPLAIN {query}"));
@@ -86,5 +92,18 @@ fn a_frozen_plan_runs_although_the_rules_would_choose_another() {
         let output = super::shell().args(arguments).current_dir(folder).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         assert_eq!(String::from_utf8_lossy(&output.stdout), read("output.txt"));
+    }
+}
+
+#[test]
+fn an_edited_subquery_keeps_its_state_while_its_time_to_live_is_added_or_removed() {
+    let insert = "INSERT INTO pairs SELECT id, k, 0 FROM t a
+        WHERE n IN (SELECT id FROM t) AND EXISTS (SELECT * FROM t b WHERE b.k = a.k AND b.id <= a.id AND b.n >= a.n);";
+    let setup = |rate, ttl: &str| format!("{} SET 'table.exec.state.ttl' = '{ttl}';", tables(rate));
+    for (before, after) in [("1 h", "0 s"), ("0 s", "1 h")] {
+        let job = Killed::when(&(setup(20, before) + insert), |_| true);
+        let edited = setup(1_000_000, after) + &insert.replace("k, 0", "k, 1");
+        // Its partner, the row 1, was read before the checkpoint.
+        assert!(added(&job.restore(&edited), "pairs").contains(&vec![302, 1, 1]), "{before}");
     }
 }

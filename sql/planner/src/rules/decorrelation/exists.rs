@@ -2,6 +2,7 @@
 //!
 //! Without batch operators, a semi join is a join with the distinct keys of the subquery. So a change of the subquery
 //! reaches the outer rows only if it adds or removes a key, and inserts cause only inserts.
+//! With a time to live, a filter that compares a row with inserts is a real semi join, whose rows can expire.
 
 use flott_expr::Expr;
 use flott_schema::Result;
@@ -11,8 +12,8 @@ use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, Outer, Parameters, equal, is_outer_only, shifted};
 use super::value::has_one_row;
-use crate::exprs::{ExprExt, intern};
-use crate::logical::{Aggregate, Joining, Op, Rel, Semi, Test, has_parameter};
+use crate::exprs::{ExprExt, intern, may_fail_in_passing};
+use crate::logical::{Aggregate, JOINED_KEYS, Joining, Method, Op, Rel, Semi, Test, has_parameter};
 
 fn is_null(value: &Expr) -> Result<Expr> {
     Expr::call("IS NULL", vec![value.clone()])
@@ -152,12 +153,30 @@ impl Outer<'_> {
             true => has_residual && self.span != Span::empty(),
             false => has_residual || !part.conditions.iter().any(is_outer_only),
         };
-        if is_cheap && self.settings.uses_batch_operators() {
+        if is_cheap && self.settings.uses_batch_operators() || self.expires_as_semi_join(&inputs, &on, &part)
+        {
             return Ok(Rel::semi_join(inputs, if wanted { Semi::Matched } else { Semi::Unmatched }, on));
         }
         let [left, _] = inputs;
         let (joined, marker) = self.with_keys(left, part, !wanted)?;
         Ok(if wanted { joined } else { joined.filter(vec![is_null(&marker)?]) }.truncate(width))
+    }
+
+    /// A comparison otherwise needs the distinct outer values, which cannot expire. The retraction of a partner that has
+    /// expired would cancel another, so the subquery must have only inserts.
+    fn expires_as_semi_join(&self, inputs: &[Rel], on: &[Expr], part: &Lifted) -> bool {
+        let compared = Vec::from_iter(part.conditions.iter().filter(|one| self.is_residual(one)));
+        if !self.settings.expires_subqueries() || compared.is_empty() || part.rel.updates {
+            return false;
+        }
+        // Rules find further keys in these, but only for the plain join.
+        let may_hide_key =
+            |one: &&Expr| matches!(one.as_call(), Some(("OR" | "CASE" | "=" | "ARRAY_CONTAINS", _)));
+        let Joining { keys, method, .. } = Joining::of(inputs, on);
+        !(keys.is_empty() || matches!(method, Method::Lookup | Method::Window(..)))
+            && !compared.iter().any(may_hide_key)
+            && on.iter().all(|one| one.is_deterministic() && !has_parameter(one) && !may_fail_in_passing(one))
+            && !inputs.iter().any(|input| input.has_expr(&has_parameter))
     }
 
     fn has_row(&self, left: Rel, part: Lifted) -> Result<(Rel, Expr)> {
@@ -230,7 +249,11 @@ impl Outer<'_> {
         }
         project.push(Expr::boolean(true));
         let on = self.beside(&left, &on);
-        let joined = Rel::join([left, part.rel.project(project).key_set()], [is_outer, false], on);
+        let mut keys = part.rel.project(project).key_set();
+        if self.settings.expires_subqueries() {
+            keys.ttl_ms = JOINED_KEYS;
+        }
+        let joined = Rel::join([left, keys], [is_outer, false], on);
         let marker = joined.column(joined.width() - 1);
         Ok((joined, marker))
     }

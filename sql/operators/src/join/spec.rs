@@ -1,0 +1,111 @@
+//! The kinds of streaming join, and how each stores its inputs.
+
+use serde::{Deserialize, Serialize};
+
+use super::deferred::Deferral;
+use super::interval::Expiry;
+use super::meeting::Semi;
+use super::pairs::Shape;
+use super::partners::COUNT_BYTES;
+use super::side::Layout;
+use crate::lists::Identity;
+use crate::row::SortKey;
+use crate::state::Ttl;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StreamingJoin {
+    pub shape: Shape,
+    /// Whether each input has retractions.
+    pub retracts: [bool; 2],
+    /// The columns of each input in which a retraction may differ from its row. No key is among them.
+    pub varying: [Vec<usize>; 2],
+    /// Of an interval join, whose outer rows are padded when they expire.
+    pub expiry: Option<[Expiry; 2]>,
+    /// A unique key of each input, if one is known. It only makes updates cheaper.
+    #[serde(default)]
+    pub unique: [Vec<usize>; 2],
+    /// Whether changes that cancel within a batch emit nothing. See [`Repeating`](crate::stateful::Repeating).
+    #[serde(default)]
+    pub cancels: bool,
+    /// Whether changes with many partners may wait for those that cancel them. It is set for each start.
+    #[serde(skip)]
+    pub deferral: Deferral,
+    /// Makes a left join a semi join. Its right input has only inserts, and the retractions of its left one do not vary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub semi: Option<Semi>,
+    /// If a semi join compares one right value, the orders whose first rows decide for their key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extremes: Vec<SortKey>,
+    /// The side whose rows count once for each key. It is not outer, and its retractions do not vary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set: Option<usize>,
+}
+
+impl StreamingJoin {
+    /// A join that knows no more of its inputs than this.
+    pub fn new(
+        shape: Shape,
+        retracts: [bool; 2],
+        varying: [Vec<usize>; 2],
+        expiry: Option<[Expiry; 2]>,
+    ) -> Self {
+        StreamingJoin {
+            shape,
+            retracts,
+            varying,
+            expiry,
+            unique: Default::default(),
+            cancels: false,
+            deferral: Deferral::Never,
+            semi: None,
+            extremes: Vec::new(),
+            set: None,
+        }
+    }
+
+    pub(super) fn is_log(&self, side: usize) -> bool {
+        !self.retracts[side] && !self.shape.outer[side] && self.expiry.is_none()
+    }
+
+    /// Whether a row of this side is done at its first match.
+    pub(super) fn needs_one_match(&self, side: usize) -> bool {
+        self.semi.is_some() && side == 0
+    }
+
+    pub(super) fn has_number(&self, side: usize) -> bool {
+        self.expiry.is_some() || self.set == Some(side)
+    }
+
+    pub(super) fn ttl_ms(&self, side: usize, ttl: Ttl) -> Option<i64> {
+        match self.set == Some(side) {
+            // Without keys a set has one row at most.
+            true => ttl
+                .of(0)
+                .zip(ttl.of(1))
+                .map(|(left, right)| left.max(right))
+                .filter(|_| self.shape.keys() > 0),
+            false => ttl.of(side),
+        }
+    }
+
+    pub(super) fn count_bytes(&self, side: usize) -> usize {
+        if self.shape.outer[side] { COUNT_BYTES } else { 0 }
+    }
+
+    pub(super) fn layout(&self, side: usize) -> Layout {
+        let (keys, header) = (self.shape.keys(), self.count_bytes(side));
+        let stored = |columns: &[usize]| Vec::from_iter(columns.iter().filter_map(|at| at.checked_sub(keys)));
+        let (varying, unique) = (stored(&self.varying[side]), stored(&self.unique[side]));
+        let types = &self.shape.types[side][keys..];
+        match self.retracts[side] {
+            _ if self.expiry.is_some() => Layout::Timed,
+            _ if self.set == Some(side) => Layout::Set,
+            _ if self.is_log(side) => Layout::Log,
+            false => Layout::Lists(None),
+            true if varying.is_empty() && !unique.is_empty() => {
+                Layout::Lists(Some(Identity::keyed(header, types, &unique)))
+            }
+            true => Layout::Lists(Some(Identity::outside(header, types, &varying))),
+        }
+    }
+}
