@@ -21,6 +21,7 @@ WAYS: dict[str, tuple[float, Settings]] = {
     "hot": (0.5, {}),
     "spilled": (0, {"state.backend.type": "rocksdb", "state.backend.rocksdb.memory.fixed-per-slot": "1 mb"}),
     "files": (0.5, {}),
+    "expiring": (0.5, {"table.exec.state.ttl": "1 d"}),
     "batch": (0.5, {"execution.runtime-mode": "batch"}),
 }
 # In the way "files", so many files of a table cover the same time.

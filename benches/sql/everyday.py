@@ -75,6 +75,21 @@ QUERIES = [
     ("`EXISTS` of a later row, with a hot key", "hot", "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t1 WHERE k = a.k AND ts > a.ts)"),
     ("the same of another value", "hot", "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t1 WHERE k = a.k AND s <> a.s)"),
     (
+        "with a time to live: `EXISTS` of a later row",
+        "expiring",
+        "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t1 WHERE k = a.k AND ts > a.ts)",
+    ),
+    (
+        "with a time to live: `NOT EXISTS` of a larger value",
+        "expiring",
+        "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 WHERE k = a.k AND n > a.n)",
+    ),
+    (
+        "with a time to live: `NOT EXISTS` within five seconds",
+        "expiring",
+        f"SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * {EARLIER} AND {RECENT})",
+    ),
+    (
         "an as-of join by `ROW_NUMBER()`, with a hot key",
         "hot",
         f"SELECT k, n FROM (SELECT a.k, b.n, {LATEST} AS r FROM {PAIRS} AND b.ts <= a.ts) WHERE r = 1",

@@ -23,7 +23,7 @@ QUERIES = {
     "top 3 over sums": """SELECT id, total FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY total DESC) AS place
         FROM (SELECT k, id, SUM(CAST(amount AS BIGINT)) AS total FROM events GROUP BY k, id)) WHERE place <= 3""",
     "`IN`": "SELECT id, amount FROM events WHERE id - 5 IN (SELECT k FROM events)",
-    "`NOT EXISTS` of a larger amount": """SELECT id, amount FROM events a
+    "`NOT EXISTS`": """SELECT id, amount FROM events a
         WHERE NOT EXISTS (SELECT * FROM events b WHERE b.k = a.id AND b.amount > a.amount)""",
 }
 
