@@ -25,7 +25,7 @@ use crate::amend::{Matched, match_retractions};
 use crate::batch::join::ordered::Limits;
 use crate::lists::{Lists, is_long};
 use crate::row::{BATCH_ROWS, Encoded, Encoder, is_added};
-use crate::state::{Budget, Deadlines, Keys, RowsByKey, Ttl};
+use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// The pages of so many changes fit the cache of a core.
@@ -72,6 +72,8 @@ struct Joining {
     interval: Option<Interval>,
     /// Snapshots of regular joins have these tables too, though empty.
     idle_timers: Vec<Deadlines>,
+    /// An empty table. Versions that would run a semi join or a set as a plain join refuse a snapshot that has it.
+    marker: Option<RecordTable>,
     /// Input that is not yet probed, with its side.
     waiting: Option<(usize, ChangeBatch)>,
     defers: bool,
@@ -102,6 +104,9 @@ impl Spec for StreamingJoin {
             searches: [0, 1].map(|at| ordered(at).map(|on| Search::new(ctx, at, on.clone(), partners(at)))),
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
             idle_timers: idle.map(|name| Deadlines::open(ctx, name)).collect::<Result<_>>()?,
+            marker: (self.semi.is_some() || self.set.is_some())
+                .then(|| RecordTable::open(ctx, "subquery", &budget))
+                .transpose()?,
             waiting: None,
             defers: match self.deferral {
                 Deferral::WithCheckpoints => ctx.task.snapshots.last_commit_waits(),
@@ -486,6 +491,7 @@ impl Stateful for Joining {
             return Err(Error::internal("a barrier overtook a batch that is being joined"));
         }
         self.sides.iter_mut().try_for_each(Side::freeze)?;
+        self.marker.iter_mut().try_for_each(RecordTable::freeze)?;
         self.idle_timers.iter_mut().try_for_each(Deadlines::freeze)?;
         self.interval.as_mut().map_or(Ok(()), Interval::freeze)
     }

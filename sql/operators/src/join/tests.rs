@@ -381,6 +381,7 @@ fn the_state_of_sets_and_semi_joins_stays_level_with_a_time_to_live() {
             driven.stored_bytes()
         });
         assert_eq!(early, late);
+        assert!(driven.has_table("subquery"), "earlier versions must refuse the snapshot");
     }
 }
 

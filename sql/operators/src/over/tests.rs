@@ -362,6 +362,7 @@ fn distinct_values_follow_their_first_occurrences_in_long_frames() {
         table.apply(&driven.signal(Signal::Watermark(MAX_WATERMARK)));
         assert_eq!(table, expected(&spec, &rows), "seed {seed}");
         assert_eq!(driven.stored_bytes(), 0, "seed {seed}");
+        assert!(driven.has_table("distinct-values"), "earlier versions must refuse the snapshot");
     }
 }
 

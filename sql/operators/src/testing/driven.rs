@@ -159,6 +159,10 @@ impl Driven {
         tables.flat_map(|table| table.rows).map(|((_, key), value)| key.len() + value.len()).sum()
     }
 
+    pub fn has_table(&mut self, name: &str) -> bool {
+        self.snapshot().operators.values().any(|operator| operator.tables.contains_key(name))
+    }
+
     pub fn restore(&mut self) {
         let (snapshot, now_ms) = (self.snapshot(), self.rig.ctx.now_ms());
         *self = Self::start(self.spec.clone(), self.kind, self.ttl, Some(snapshot), now_ms);

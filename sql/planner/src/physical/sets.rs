@@ -54,6 +54,14 @@ fn hides_renewals(node: &Node) -> bool {
         {
             false
         }
+        // A row stays in a top while others renew it.
+        Step::Stateful { spec: Operator::Rank(spec), .. }
+            if spec.limit > 1 && matches!(spec.emit, Emit::Changes { .. }) =>
+        {
+            true
+        }
+        // A fixed list beside a stream.
+        Step::Union => !node.is_bounded && node.inputs.iter().any(|input| input.is_bounded),
         _ => {
             node.ttl != [None; 2]
                 || group_of(node).is_some_and(|group| group.calls.is_empty() && !group.retracts)

@@ -173,10 +173,11 @@ impl Outer<'_> {
         let may_hide_key =
             |one: &&Expr| matches!(one.as_call(), Some(("OR" | "CASE" | "=" | "ARRAY_CONTAINS", _)));
         let Joining { keys, method, .. } = Joining::of(inputs, on);
-        !(keys.is_empty() || matches!(method, Method::Lookup | Method::Window(..)))
-            && !compared.iter().any(may_hide_key)
+        let has_better_join =
+            matches!(method, Method::Lookup | Method::Window(..)) || compared.iter().any(may_hide_key);
+        let is_nested = inputs.iter().any(|input| input.has_expr(&has_parameter));
+        !(keys.is_empty() || has_better_join || is_nested)
             && on.iter().all(|one| one.is_deterministic() && !has_parameter(one) && !may_fail_in_passing(one))
-            && !inputs.iter().any(|input| input.has_expr(&has_parameter))
     }
 
     fn has_row(&self, left: Rel, part: Lifted) -> Result<(Rel, Expr)> {
