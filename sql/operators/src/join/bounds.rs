@@ -34,15 +34,25 @@ impl Bounds {
         self.runs.iter().map(|(run, targets)| run.bytes() + size_of_val(&targets[..])).sum()
     }
 
-    /// Adds the target of each entry that fits the limits. It gives up once `found` has more than `most`.
+    pub fn entries(&self) -> usize {
+        self.runs.iter().map(|(_, targets)| targets.len()).sum()
+    }
+
+    /// That of each entry.
+    pub fn blocks(&self) -> impl Iterator<Item = u32> {
+        self.runs.iter().flat_map(|(_, targets)| targets).map(|[block, _]| *block)
+    }
+
+    /// Adds the target of each entry that fits the limits. It gives up if `found` would have more than `most`.
     pub fn find(&self, limits: Limits, found: &mut Vec<Target>, most: usize) -> ControlFlow<()> {
-        for (run, targets) in &self.runs {
+        // The rows of old runs may have expired.
+        for (run, targets) in self.runs.iter().rev() {
             let mut rest = run.narrowed([0, targets.len() as u32], limits);
             while let Some(at) = run.next(&mut rest, limits) {
-                found.push(targets[at as usize]);
-                if found.len() > most {
+                if found.len() >= most {
                     return ControlFlow::Break(());
                 }
+                found.push(targets[at as usize]);
             }
         }
         ControlFlow::Continue(())

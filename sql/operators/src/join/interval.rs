@@ -200,7 +200,7 @@ impl Interval {
         let mut sliced: BTreeMap<(u32, i64), Vec<u8>> = BTreeMap::new();
         own.flat.fetch()?;
         for (row, slot) in slots.iter().copied().enumerate() {
-            if unneeded.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+            if unneeded.as_ref().is_some_and(|nulls| nulls.is_null(row)) || meeting.is_decided(row) {
                 continue;
             }
             own.flat.look_ahead(slot);

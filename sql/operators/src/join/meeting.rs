@@ -56,6 +56,11 @@ impl Meeting {
         Meeting { side, matches: vec![0; batch.len()], batch, pads, semi, runs: Vec::new(), next: 0 }
     }
 
+    /// Whether it is a left row of a semi join that has its match.
+    pub fn is_decided(&self, row: usize) -> bool {
+        self.semi.is_some() && self.side == 0 && self.matches[row] > 0
+    }
+
     pub fn start(&mut self, runs: Vec<Run>) {
         (self.runs, self.next) = (runs, 0);
     }
@@ -143,7 +148,7 @@ impl Meeting {
             found = [found[0] + u64::from(had), found[1] + u64::from(has)];
             if self.semi.is_some() {
                 // A stored left row gets its first match.
-                if has && before == Some(0) {
+                if self.pads[1] && has && before == Some(0) {
                     let kind = if shows_matched { RowKind::Insert } else { RowKind::Delete };
                     emitted.push(kind, [PADDING, other]);
                 }

@@ -25,6 +25,8 @@ pub struct Partners {
     pub bytes: usize,
     /// A chunk is full at so many rows.
     pub rows_max: usize,
+    /// Whether rows that have a match are left out.
+    pub skips_matched: bool,
     /// Whether a row starts with its match count, and whether a number follows: its deadline, or its count in a set.
     has_count: bool,
     has_number: bool,
@@ -41,12 +43,17 @@ impl Partners {
             decoded: Output::new(types),
             bytes: 0,
             rows_max: BATCH_ROWS,
+            skips_matched: false,
             has_count,
             has_number,
             counts,
             offsets,
             places,
         }
+    }
+
+    pub fn skipping_matched(self, skips_matched: bool) -> Self {
+        Partners { skips_matched, ..self }
     }
 
     pub fn rows(&self) -> u32 {
@@ -70,6 +77,11 @@ impl Partners {
     ) -> Result<Option<Place>> {
         let (start, header) = (self.counts.len(), if self.has_count { COUNT_BYTES } else { 0 });
         let next = side.read(place, |offset, mut row| {
+            if self.skips_matched && has_match(row) {
+                // Reading it is work too.
+                self.bytes += row.len();
+                return;
+            }
             if !wanted(row.get(header..).unwrap_or_default()) {
                 return;
             }

@@ -2,7 +2,7 @@
 //!
 //! An index names a row by its hash and its *block*: a page of a list, or a span of a log. It is no state. One scan
 //! builds it, and blocks that were written are read again before its next use. Entries of rows that are gone only
-//! cost a read.
+//! cost a read. So do those of a semi join's left rows that have got their match, until the index is thinned.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
@@ -30,6 +30,8 @@ pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 const SCANS_MAX: usize = if cfg!(test) { 4 } else { 16 };
 /// A step finds about so many pairs of a change and a target.
 const VISITS_MAX: usize = if cfg!(test) { 8 } else { 1 << 18 };
+/// A step that ends for the index to be thinned has found at least so many.
+const FOUND_MIN: usize = if cfg!(test) { 2 } else { 1024 };
 /// Indexes may take so much, whatever the pool allows.
 const BYTES_MIN: usize = if cfg!(test) { 16 << 10 } else { 1 << 20 };
 /// What an index takes when it is empty, for each row, and for each block.
@@ -58,9 +60,19 @@ struct Index {
     log_end: u32,
     /// Those that were read for it, some of them repeatedly.
     rows: usize,
+    /// How many entries were found since it was thinned.
+    found: usize,
 }
 
 impl Index {
+    /// Has the blocks with entries read again, once finding them has cost about as much.
+    fn thin(&mut self) {
+        if 2 * self.found > self.bounds.entries() {
+            self.written.extend(std::mem::take(&mut self.bounds).blocks());
+            self.found = 0;
+        }
+    }
+
     fn bytes(&self) -> usize {
         LIST_BYTES + self.bounds.bytes() + BLOCK_BYTES * self.blocks.len()
     }
@@ -79,6 +91,8 @@ impl Index {
 pub struct Visits {
     /// Each change has the hash of the rows that it meets, and those ascend. Without hashes, it meets the whole block.
     pub blocks: Vec<(Place, Vec<Change>, Vec<u32>)>,
+    /// Those among them that have further partners.
+    pub cut: Vec<Change>,
     pub rest: Vec<Change>,
 }
 
@@ -132,12 +146,12 @@ impl Search {
     }
 
     /// `list` is a key's log or its first page. Returns `None` if the changes are to meet all its rows.
-    /// The `limits` of the changes' batch are computed at their first use.
+    /// The `limits` of the changes' batch are computed at their first use. Each row gets `enough` partners at most.
     pub fn visits(
         &mut self,
         stored: &mut Side,
         (key, list): (&[u8], Place),
-        changes: &[Change],
+        (changes, enough): (&[Change], usize),
         (batch, limits): (&ChangeBatch, &mut Vec<Limits>),
     ) -> Result<Option<Visits>> {
         let (name, rows) = match list {
@@ -154,12 +168,15 @@ impl Search {
         (index.scans, index.is_used) = (SCANS_MAX.min(index.scans + changes.len() + 2), true);
         let mut visits = None;
         if index.scans == SCANS_MAX {
+            if self.decoded.skips_matched {
+                index.thin();
+            }
             self.update(&mut index, stored, (key, list))?;
             if limits.is_empty() {
                 *limits =
                     limits_of(&self.condition.operands_for(self.side, 1 - self.side, batch), batch.len());
             }
-            visits = Some(find(&index, list, changes, limits));
+            visits = Some(find(&mut index, list, (changes, enough), limits, self.decoded.skips_matched));
         }
         self.bytes += index.bytes();
         self.indexes.insert(name, index);
@@ -285,13 +302,28 @@ fn add_spans(index: &mut Index, log: &[u8]) {
 }
 
 /// A row gets its changes in their order, which keeps its match count right.
-fn find(index: &Index, list: Place, changes: &[Change], limits: &[Limits]) -> Visits {
+fn find(
+    index: &mut Index,
+    list: Place,
+    (changes, enough): (&[Change], usize),
+    limits: &[Limits],
+    is_thinned: bool,
+) -> Visits {
     let (mut pairs, mut found, mut done) = (Vec::<(Target, u32)>::new(), Vec::new(), 0);
+    // The first changes may match most rows, which the others then need not meet.
+    let found_max = if is_thinned { FOUND_MIN + index.bounds.entries() } else { usize::MAX };
     // With more entries than this, comparing all rows is cheaper.
-    let most = index.blocks.len().max(index.rows / 8);
-    while pairs.len() < VISITS_MAX && done < changes.len() {
-        let search = |row: u32| index.bounds.find(limits[row as usize], &mut found, most);
-        if changes[done].rows().try_for_each(search).is_break() {
+    let (most, mut cut) = (index.blocks.len().max(index.rows / 8), Vec::new());
+    while pairs.len() < VISITS_MAX && done < changes.len() && index.found <= found_max {
+        let mut has_more = false;
+        for row in changes[done].rows() {
+            let end = most.min(found.len().saturating_add(enough));
+            has_more |= index.bounds.find(limits[row as usize], &mut found, end).is_break();
+        }
+        index.found += found.len();
+        if has_more && found.len() < most {
+            cut.push(changes[done]);
+        } else if has_more {
             found.clear();
             found.extend(index.blocks.iter().map(|block| [*block, WHOLE]));
         }
@@ -312,5 +344,5 @@ fn find(index: &Index, list: Place, changes: &[Change], limits: &[Limits]) -> Vi
         (index.place(list, block), numbers.iter().map(|at| changes[*at as usize]).collect(), hashes)
     };
     let blocks = pairs.chunk_by(|one, next| one.0[0] == next.0[0]).map(visit).collect();
-    Visits { blocks, rest: changes[done..].into() }
+    Visits { blocks, cut, rest: changes[done..].into() }
 }

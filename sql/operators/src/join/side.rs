@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `Lists` | In the list of their key. |
 //! | `Log` | Appended to their key without reading it. Those of a hot key, and rows that expire, go to a list. |
+//! | `Extremes` | One or two in the list of their key. Older snapshots have them as a `Log`. |
 //! | `Timed` | In the value of their key. Those of a hot key go to a list for each slice of time. |
 //! | `Set` | One in the value of its key, with their number. |
 
@@ -22,6 +23,7 @@ const LOG_SHARE: usize = 64;
 pub enum Layout {
     Lists(Option<Identity>),
     Log,
+    Extremes,
     Timed,
     Set,
 }
@@ -83,6 +85,7 @@ impl Side {
         let had_log =
             used[0] > 0 || used[0] < 0 && ctx.state.as_ref().is_some_and(|state| state.is_restored());
         let renews = matches!(layout, Layout::Set) && ttl_ms.is_some();
+        let appends = matches!(layout, Layout::Log) && ttl_ms.is_none();
         let (flat, lists, writes_flat, is_used) = match layout {
             Layout::Lists(identity) => (
                 RecordTable::default(),
@@ -90,11 +93,11 @@ impl Side {
                 false,
                 [false, true],
             ),
-            Layout::Log => (
+            Layout::Log | Layout::Extremes => (
                 RecordTable::open_as(ctx, name, &budget.expiring(ttl_ms), true)?,
                 Lists::open(ctx, &more, budget, ttl_ms, None)?,
-                ttl_ms.is_none(),
-                [had_log || ttl_ms.is_none(), used[1] > 0 || ttl_ms.is_some()],
+                appends,
+                [had_log || appends, used[1] > 0 || !appends],
             ),
             Layout::Timed | Layout::Set => (
                 RecordTable::open(ctx, name, &budget.expiring(ttl_ms.filter(|_| renews)))?,

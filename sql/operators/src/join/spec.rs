@@ -31,6 +31,7 @@ pub struct StreamingJoin {
     #[serde(skip)]
     pub deferral: Deferral,
     /// Makes a left join a semi join. Its right input has only inserts, and the retractions of its left one do not vary.
+    /// An interval join can only be `Unmatched`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub semi: Option<Semi>,
     /// If a semi join compares one right value, the orders whose first rows decide for their key.
@@ -63,6 +64,13 @@ impl StreamingJoin {
         }
     }
 
+    /// The columns of a pair that need no search: most rows in the slices of an interval join are within its bounds.
+    /// A semi join still has to find one of them.
+    pub fn sliced_times(&self) -> Vec<usize> {
+        let both = self.expiry.filter(|_| self.semi.is_none());
+        both.map_or_else(Vec::new, |[left, right]| vec![left.time, self.shape.types[0].len() + right.time])
+    }
+
     pub(super) fn is_log(&self, side: usize) -> bool {
         !self.retracts[side] && !self.shape.outer[side] && self.expiry.is_none()
     }
@@ -70,6 +78,10 @@ impl StreamingJoin {
     /// Whether a row of this side is done at its first match.
     pub(super) fn needs_one_match(&self, side: usize) -> bool {
         self.semi.is_some() && side == 0
+    }
+
+    pub(super) fn has_extremes(&self, side: usize) -> bool {
+        side == 1 && !self.extremes.is_empty()
     }
 
     pub(super) fn has_number(&self, side: usize) -> bool {
@@ -100,6 +112,7 @@ impl StreamingJoin {
         match self.retracts[side] {
             _ if self.expiry.is_some() => Layout::Timed,
             _ if self.set == Some(side) => Layout::Set,
+            _ if self.has_extremes(side) => Layout::Extremes,
             _ if self.is_log(side) => Layout::Log,
             false => Layout::Lists(None),
             true if varying.is_empty() && !unique.is_empty() => {

@@ -32,6 +32,9 @@ use crate::stateful::{Spec, Stateful};
 const PRELOADED: usize = if cfg!(test) { 2 } else { 128 };
 /// Rows that need only one match meet so many partners first, and twice as many in each further chunk.
 const FIRST_CHUNK_ROWS: usize = 16;
+/// A search finds so many partners for them first, and so many times more in each further round.
+const FIRST_FOUND: usize = 2;
+const FOUND_GROWTH: usize = 4;
 
 /// Which rows some changes meet, from a place on.
 #[derive(Clone, PartialEq)]
@@ -39,10 +42,10 @@ enum Reach {
     All,
     /// With the hashes that a search has found.
     Block(Vec<u32>),
-    /// The blocks that a search finds.
-    Searched,
-    /// The same, for changes that follow others of their key.
-    SearchedAgain,
+    /// The blocks in which a search finds partners, up to so many for each row.
+    Searched(usize),
+    /// The same, once the blocks of the last search of their key are joined.
+    SearchedAgain(usize),
 }
 
 /// A part of a batch that is being joined.
@@ -93,8 +96,11 @@ impl Spec for StreamingJoin {
             Side::open(ctx, name, &budget, self.ttl_ms(side, ttl), self.layout(side))
         };
         let idle = ["left", "right"].into_iter().filter(|_| self.expiry.is_none());
-        let partners = |at: usize| Partners::new(&shape.types[at], shape.outer[at], self.has_number(at));
-        let ordered = |at| shape.condition.as_ref().filter(|on| on.has_operands() && !self.has_number(at));
+        let partners = |at: usize| {
+            Partners::new(&shape.types[at], shape.outer[at], self.has_number(at))
+                .skipping_matched(self.needs_one_match(at))
+        };
+        let ordered = |at| shape.condition.as_ref().filter(|on| on.has_operands() && self.set != Some(at));
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
             // An update that changes nothing still renews its row, here and in later operators.
@@ -242,13 +248,15 @@ impl Joining {
         let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);
         // For each slot, its candidates, and its positions in `later` if it has more.
         let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
-        let reach = if self.searches[1 - side].is_some() { Reach::Searched } else { Reach::All };
+        let enough = if spec.needs_one_match(side) { FIRST_FOUND } else { usize::MAX };
+        let reach = if self.searches[1 - side].is_some() { Reach::Searched(enough) } else { Reach::All };
         let mut nearby = self.interval.as_ref().map_or(Ok(None), |interval| interval.nearby(side, &batch))?;
         for (slot, Found { mut at_hand, pages }) in probed.into_iter().filter(|(_, found)| !found.is_empty())
         {
             let (start, first) = (partners.rows(), later.len() as u32);
-            let log =
-                at_hand[0].take_if(|at| reach == Reach::Searched && other.is_large_log(*at, SMALL_LOG_BYTES));
+            let log = at_hand[0].take_if(|at| {
+                reach != Reach::All && spec.expiry.is_none() && other.is_large_log(*at, SMALL_LOG_BYTES)
+            });
             at_hand.into_iter().flatten().try_for_each(|at| match &mut nearby {
                 Some(nearby) => nearby.decode(partners, other, keys.get(slot).1, at),
                 None => partners.add(other, keys.get(slot).1, at).map(drop),
@@ -281,7 +289,8 @@ impl Joining {
         if let Some(interval) = self.interval.as_ref().filter(|_| !later.is_empty()) {
             let changes = unfinished.iter().map(|change| (slots[change.row()], *change));
             let slices = interval.slices(&meeting, changes, keys, other)?.into_iter();
-            later = slices.map(|(slot, place, changes)| (slot, place, Reach::All, changes)).collect();
+            let reach = |place: Place| place.page().map_or(Reach::All, |_| reach.clone());
+            later = slices.map(|(slot, place, changes)| (slot, place, reach(place), changes)).collect();
         }
         let (changes, stored) = (amended.unwrap_or(changes), partners.finish()?);
         let chunk_rows = if spec.needs_one_match(side) { FIRST_CHUNK_ROWS } else { BATCH_ROWS };
@@ -300,7 +309,7 @@ impl Joining {
         while !partners.is_full()
             // A block that is twice in a chunk would have two copies of its match counts.
             && let Some((slot, place, mut reach, mut changes)) =
-                part.later.pop_front_if(|(_, _, reach, _)| *reach != Reach::SearchedAgain || runs.is_empty())
+                part.later.pop_front_if(|(_, _, reach, _)| !matches!(reach, Reach::SearchedAgain(_)) || runs.is_empty())
         {
             if self.spec.needs_one_match(part.meeting.side) {
                 let is_open =
@@ -310,17 +319,25 @@ impl Joining {
                     hashes.retain(|_| are_open.next() == Some(true));
                 }
                 changes.retain(is_open);
+                for row in changes.iter().flat_map(|change| change.rows()).map(|row| row as usize) {
+                    if let Some(limits) = part.limits.get_mut(row).filter(|_| part.meeting.matches[row] > 0) {
+                        *limits = None;
+                    }
+                }
                 if changes.is_empty() {
                     continue;
                 }
             }
             let (key, batch) = (own.keys().get(slot).1, (&part.meeting.batch, &mut part.limits));
-            if matches!(reach, Reach::Searched | Reach::SearchedAgain)
+            if let Reach::Searched(enough) | Reach::SearchedAgain(enough) = reach
                 && let Some(search) = &mut self.searches[1 - part.meeting.side]
-                && let Some(Visits { blocks, rest }) = search.visits(other, (key, place), &changes, batch)?
+                && let Some(Visits { blocks, cut, rest }) =
+                    search.visits(other, (key, place), (&changes, enough), batch)?
             {
-                if !rest.is_empty() {
-                    part.later.push_front((slot, place, Reach::SearchedAgain, rest));
+                for (changes, enough) in [(rest, enough), (cut, enough.saturating_mul(FOUND_GROWTH))] {
+                    if !changes.is_empty() {
+                        part.later.push_front((slot, place, Reach::SearchedAgain(enough), changes));
+                    }
                 }
                 for (block, changes, hashes) in blocks.into_iter().rev() {
                     part.later.push_front((slot, block, Reach::Block(hashes), changes));
@@ -360,17 +377,17 @@ impl Joining {
 
     /// Applies a joined part to its own side.
     fn store(&mut self, Part { meeting, slots, mut changes, .. }: Part) -> Result<()> {
+        if let Some(interval) = &mut self.interval {
+            return interval.store(&meeting, &slots, &mut self.sides[meeting.side]);
+        }
         let drops_matched = self.spec.semi.is_some() && !self.spec.retracts[0];
         if drops_matched && meeting.side == 1 {
             // Where rows wait for a later one, the oldest match first.
             self.sides[0].lists.drop_first(has_match)?;
         }
         let (spec, own, batch) = (&self.spec, &mut self.sides[meeting.side], &meeting.batch);
-        if let Some(interval) = &mut self.interval {
-            return interval.store(&meeting, &slots, own);
-        }
-        // It was stored when it was counted.
-        if spec.set == Some(meeting.side) {
+        // These were stored when they came.
+        if spec.set == Some(meeting.side) || spec.has_extremes(meeting.side) {
             return Ok(());
         }
         // A row with a null key never matches.
@@ -384,7 +401,7 @@ impl Joining {
                 is_needed,
             );
         }
-        let is_done = |row: usize| drops_matched && meeting.side == 0 && meeting.matches[row] > 0;
+        let is_done = |row: usize| drops_matched && meeting.is_decided(row);
         changes.retain(|change| is_needed(change.row()) && !is_done(change.row()));
         let is_partial = own.lists.pages.is_partial();
         if is_partial {
@@ -420,9 +437,11 @@ impl Stateful for Joining {
             let (side, keys) = (&mut self.sides[input], self.spec.shape.keys());
             let slots = side.touch(&Keys::of(&batch, keys, &self.ctx)?)?;
             batch = set::count(&mut side.flat, &batch, &slots, keys)?;
-        } else if input == 1 && !self.spec.extremes.is_empty() {
-            let keys = Keys::of(&batch, self.spec.shape.keys(), &self.ctx)?;
-            batch = extremes::of(&batch, &keys, &self.spec.extremes)?;
+        } else if self.spec.has_extremes(input) {
+            let (side, StreamingJoin { shape, extremes, .. }) = (&mut self.sides[input], &self.spec);
+            let slots = side.touch(&Keys::of(&batch, shape.keys(), &self.ctx)?)?;
+            let decoded = &mut self.partners[input].decoded;
+            batch = extremes::update(&mut side.lists, decoded, (&batch, &slots), (shape, extremes))?;
         }
         (self.waiting, self.has_waited) = (Some((input, batch)), false);
         self.resume(out).map(drop)

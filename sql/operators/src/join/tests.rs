@@ -1,5 +1,7 @@
 //! Streaming joins against nested loops. Rows have a key, a number and a value.
 
+mod subqueries;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -11,8 +13,8 @@ use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_schema::Result;
 use flott_types::Type;
 
-use super::{Condition, Deferral, Expiry, MultiJoin, Semi, Shape, StreamingJoin};
-use crate::row::{SortKey, integers};
+use super::{Condition, Deferral, Expiry, MultiJoin, Shape, StreamingJoin};
+use crate::row::integers;
 use crate::state::Ttl;
 use crate::testing::{BACKENDS, Driven, Random, Table};
 
@@ -205,186 +207,6 @@ fn a_change_of_a_hot_key_meets_only_the_blocks_that_inequalities_allow() {
     }
 }
 
-/// Some changes of one side, which are applied to its rows.
-fn random_changes(
-    random: &mut Random,
-    rows: &mut Vec<Row>,
-    retracts: bool,
-    new: impl Fn(&mut Random) -> Row,
-) -> Vec<String> {
-    let mut changes = Vec::new();
-    for _ in 0..=random.below(20) {
-        let choice = if retracts && !rows.is_empty() { random.below(3) } else { 2 };
-        if choice < 2 {
-            let old = rows.swap_remove(random.below(rows.len()));
-            changes.push(format!("{} {}", ["-D", "-U"][choice], show(&old)));
-        }
-        if choice > 0 {
-            let new = new(random);
-            changes.push(format!("{} {}", ["+U", "+I"][choice - 1], show(&new)));
-            rows.push(new);
-        }
-    }
-    changes
-}
-
-/// Compares a join with a model, through restores that add or remove a time to live within which nothing expires.
-fn follow(
-    seed: usize,
-    spec: StreamingJoin,
-    new: fn(&mut Random, usize) -> Row,
-    model: impl Fn(&[Vec<Row>; 2]) -> Table,
-) {
-    let (random, retracts) = (&mut Random(seed as u64), spec.retracts);
-    let only_inserts =
-        retracts == [false; 2] && (spec.semi == Some(Semi::Matched) || spec.shape.outer == [false; 2]);
-    let spec = StreamingJoin { deferral: Deferral::Always, cancels: true, ..spec };
-    let mut driven = Driven::new(spec, BACKENDS[seed % 3], Ttl([900; 2]));
-    let (mut live, mut table) = ([Vec::new(), Vec::new()], Table::default());
-    for round in 0..30 {
-        let side = random.below(2);
-        let changes = random_changes(random, &mut live[side], retracts[side], |random| new(random, side));
-        for part in changes.chunks(1 + random.below(30)) {
-            let emitted = driven.push(side, part);
-            assert!(!only_inserts || emitted.iter().all(|line| line.starts_with("+I")), "seed {seed}");
-            table.apply(&emitted);
-        }
-        if round % 5 == 4 {
-            table.apply(&driven.signal(Signal::Watermark(MAX_WATERMARK)));
-            assert_eq!(table, model(&live), "seed {seed}, round {round}");
-            driven.ttl = Ttl([0; 2].map(|_| [0, 900][random.below(2)]));
-            driven.restore();
-        }
-    }
-}
-
-#[test]
-fn a_semi_join_has_each_left_row_with_a_partner_once() {
-    for seed in 0..48 {
-        let (semi, retracts) = ([Semi::Matched, Semi::Unmatched][seed % 2], [seed / 2 % 2 == 0, false]);
-        let mut spec = StreamingJoin { semi: Some(semi), ..join([true, false], retracts, Some(is_near)) };
-        if seed >= 24 {
-            spec.shape.condition = Some(Arc::new(Near(0.into(), Some(7))));
-        }
-        let new =
-            |random: &mut Random, _| [skewed_key(random), random.below(2) as i64, random.below(400) as i64];
-        follow(seed, spec, new, |[lefts, rights]| {
-            let mut table = Table::default();
-            for left in lefts {
-                let matches = |right: &Row| left[0] >= 0 && left[0] == right[0] && is_near(left[2], right[2]);
-                if rights.iter().any(matches) == (semi == Semi::Matched) {
-                    table.add(format!("{} null null null", show(left)));
-                }
-            }
-            table
-        });
-    }
-}
-
-#[test]
-fn a_semi_join_of_inserts_neither_stores_nor_compares_a_row_after_its_match() {
-    let (near, mut spec) = (Arc::new(Near(0.into(), Some(7))), join([true, false], [false; 2], None));
-    spec.semi = Some(Semi::Matched);
-    spec.shape.condition = Some(near.clone());
-    let (mut driven, rows) = (Driven::new(spec, BACKENDS[0], Ttl([900; 2])), ["+I 1 0 7"; 1000]);
-    driven.push(1, &rows);
-    let bytes = driven.stored_bytes();
-    assert_eq!(driven.push(0, &rows).len(), 1000);
-    assert!(near.0.load(Ordering::Relaxed) < 50 * 1000 && driven.stored_bytes() == bytes);
-    driven.push(0, &["+I 2 0 7"; 1000]);
-    assert_eq!(driven.push(1, &["+I 2 0 7"]).len(), 1000);
-    assert!(driven.stored_bytes() < bytes + 50);
-}
-
-#[test]
-fn a_semi_join_on_one_comparison_stores_only_the_extremes_of_a_batch() {
-    let extremes =
-        [false, true].map(|descending| SortKey { column: 2, descending, nulls_first: false }).into();
-    let spec = join([true, false], [false; 2], Some(|left, right| left != right));
-    let spec = StreamingJoin { semi: Some(Semi::Matched), extremes, ..spec };
-    let [few, many] = [1, 300].map(|copies| {
-        let mut driven = Driven::new(spec.clone(), BACKENDS[0], Ttl([900; 2]));
-        driven.push(1, &["+I 1 0 null", "+I 1 0 5", "+I 2 0 5", "+I 1 0 3", "+I 1 0 4"].repeat(copies));
-        let found = driven.push(0, &["+I 1 0 3", "+I 2 0 4", "+I 2 0 5", "+I 1 0 5"]);
-        assert_eq!(found, ["1 0 3", "2 0 4", "1 0 5"].map(|row| format!("+I {row} null null null")));
-        driven.stored_bytes()
-    });
-    assert_eq!(few, many);
-}
-
-#[test]
-fn a_semi_join_retracts_what_it_emitted_although_the_partner_has_expired() {
-    let (old, new) = ("1 0 7 null null null", "1 1 7 null null null");
-    for (semi, wanted) in [(Semi::Matched, format!("-D {old}")), (Semi::Unmatched, format!("+I {new}"))] {
-        let spec = StreamingJoin { semi: Some(semi), ..join([true, false], [true, false], Some(is_near)) };
-        let mut driven = Driven::new(spec, BACKENDS[0], Ttl([100; 2]));
-        driven.push(1, &["+I 1 0 7"]);
-        driven.wait(90);
-        driven.push(0, &["+I 1 0 7"]);
-        driven.wait(20);
-        assert_eq!(driven.push(0, &["-U 1 0 7", "+U 1 1 7"]), [wanted]);
-    }
-}
-
-#[test]
-fn a_set_joins_each_of_its_keys_once() {
-    for seed in 0..48 {
-        let (set, is_outer) = (seed % 2, seed / 2 % 2 == 0);
-        let outer = [0, 1].map(|side| is_outer && side != set);
-        let spec = StreamingJoin { set: Some(set), ..join(outer, OUTERS[seed / 4 % 4], None) };
-        let new = |random: &mut Random, _| {
-            let key = if random.below(2) == 0 { skewed_key(random) } else { random.below(60) as i64 };
-            [key, 1, 2 * key]
-        };
-        follow(seed, spec, new, |live| {
-            let mut live = live.clone();
-            live[set].sort_unstable();
-            live[set].dedup();
-            expected(&live, outer, None)
-        });
-    }
-}
-
-#[test]
-fn a_key_of_a_set_lives_while_either_side_has_rows_of_it() {
-    for kind in BACKENDS {
-        let spec = StreamingJoin { set: Some(1), ..join([false; 2], [false; 2], None) };
-        let mut driven = Driven::new(spec, kind, Ttl([100, 50]));
-        driven.push(1, &["+I 1 0 0"]);
-        for number in 0..5 {
-            driven.wait(99);
-            assert_eq!(driven.push(0, &[format!("+I 1 {number} 0")]), [format!("+I 1 {number} 0 1 0 0")]);
-            driven.restore();
-        }
-        for _ in 0..5 {
-            driven.wait(99);
-            assert_eq!(driven.push(1, &["+I 1 0 0"]), [""; 0]);
-        }
-        assert_eq!(driven.push(0, &["+I 1 5 0"]), ["+I 1 5 0 1 0 0"]);
-        driven.wait(100);
-        assert_eq!(driven.push(0, &["+I 1 6 0"]), [""; 0]);
-        assert_eq!(driven.push(1, &["+I 1 0 0"]), ["+I 1 6 0 1 0 0"]);
-    }
-}
-
-#[test]
-fn the_state_of_sets_and_semi_joins_stays_level_with_a_time_to_live() {
-    let set = StreamingJoin { set: Some(1), ..join([false; 2], [false; 2], None) };
-    let semi = StreamingJoin { semi: Some(Semi::Matched), ..join([true, false], [false; 2], Some(is_near)) };
-    for spec in [set, semi] {
-        let mut driven = Driven::new(spec, BACKENDS[0], Ttl([100; 2]));
-        let [early, late] = [1000..1200, 1200..3000].map(|keys| {
-            for key in keys {
-                driven.wait(1);
-                assert_eq!([0, 1].map(|side| driven.push(side, &[format!("+I {key} 0 0")]).len()), [0, 1]);
-            }
-            driven.stored_bytes()
-        });
-        assert_eq!(early, late);
-        assert!(driven.has_table("subquery"), "earlier versions must refuse the snapshot");
-    }
-}
-
 #[test]
 fn an_update_stays_one_update() {
     let spec = StreamingJoin { cancels: true, ..join([true, false], [true; 2], None) };
@@ -530,11 +352,15 @@ fn is_near(left: i64, right: i64) -> bool {
 
 #[test]
 fn an_interval_join_with_hot_keys_finds_all_pairs_and_forgets_all_rows() {
-    for seed in 0..24 {
+    for seed in 0..48 {
         let (random, outer) = (&mut Random(seed as u64), OUTERS[seed % 4]);
-        let mut driven = Driven::new(interval(outer, is_near), BACKENDS[seed % 3], Ttl([1; 2]));
+        let mut spec = interval(outer, is_near);
+        if seed >= 24 {
+            spec.shape.condition = Some(Arc::new(Near(0.into(), Some(7))));
+        }
+        let mut driven = Driven::new(spec, BACKENDS[seed % 3], Ttl([1; 2]));
         let (mut live, mut table, spread) =
-            ([Vec::new(), Vec::new()], Table::default(), [3, 30, 300][seed / 8]);
+            ([Vec::new(), Vec::new()], Table::default(), [3, 30, 300][seed / 8 % 3]);
         for watermark in (0..12).map(|round| round * 5 - 20) {
             let side = random.below(2);
             let rows = Vec::from_iter(

@@ -5,8 +5,9 @@
 //! The condition still tests each candidate, so values need only keep their order, and may become equal.
 
 use std::ops::Range;
+use std::sync::Arc;
 
-use arrow_array::{Array, ArrayRef};
+use arrow_array::{Array, ArrayRef, Decimal128Array, Int64Array};
 
 use crate::row::Values;
 
@@ -48,6 +49,25 @@ fn numbers(column: &ArrayRef) -> impl Fn(usize) -> Option<i128> + use<> {
         };
         Some(number.max(NEVER + 1))
     }
+}
+
+/// For the smaller operand of a strict inequality, so that a search finds no equal values. Texts have no next value.
+pub fn successors(column: ArrayRef) -> ArrayRef {
+    let nulls = column.logical_nulls();
+    match Values::of(&column, true) {
+        Values::Integers(values) => {
+            Arc::new(Int64Array::new(values.iter().map(|it| it.saturating_add(1)).collect(), nulls))
+        }
+        Values::Decimals(values) => {
+            Arc::new(Decimal128Array::new(values.iter().map(|it| it.saturating_add(1)).collect(), nulls))
+        }
+        _ => column,
+    }
+}
+
+/// An operand in the opposite order, so that a search can use two inequalities of one direction.
+pub fn reversed(column: &ArrayRef) -> ArrayRef {
+    Arc::new(Decimal128Array::from_iter((0..column.len()).map(numbers(column)).map(|number| Some(-number?))))
 }
 
 /// Both operands of a row, unless one is NULL. `open` stands for those that are missing.
