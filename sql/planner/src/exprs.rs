@@ -135,6 +135,24 @@ pub fn inequalities(expr: &Expr) -> Vec<(&Expr, &Expr, bool)> {
     }
 }
 
+/// The same for what a condition implies: `a < b OR a = b AND c < d` implies `a <= b`.
+pub fn implied_inequalities(expr: &Expr) -> Vec<(&Expr, &Expr, bool)> {
+    match expr.as_call() {
+        Some(("AND", parts)) => parts.iter().flat_map(implied_inequalities).collect(),
+        Some(("OR", [first, others @ ..])) => {
+            let mut all = implied_inequalities(first);
+            for branch in others.iter().map(implied_inequalities) {
+                all.retain_mut(|(small, large, is_strict)| {
+                    let same = branch.iter().find(|one| (one.0, one.1) == (*small, *large));
+                    same.inspect(|one| *is_strict &= one.2).is_some()
+                });
+            }
+            all
+        }
+        _ => inequalities(expr),
+    }
+}
+
 /// Numbers a repeated column name, as Flink does.
 pub fn unique_name(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let numbered = (0..).map(|number| format!("{name}{number}"));

@@ -3,7 +3,7 @@
 use crate::harness::{BATCH, FOUR_TASKS, STREAMING, TINY_BUDGET, Way, check_all, in_each_way, same_rows};
 
 /// `t` has 400 inserts. Each row of `u` changes several times. Values repeat, and some are NULL or NaN.
-const TABLES: &str = "
+pub const TABLES: &str = "
     CREATE TABLE numbers (id BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
       'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '399');
     CREATE VIEW t AS SELECT id, MOD(id, 3) AS k, x, x + MOD(id * id, 17) AS y, CAST(x AS DECIMAL(30, 3)) AS m,
@@ -56,9 +56,9 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
     });
 }
 
-const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
+pub const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 20] = [
+const CONDITIONS: [&str; 25] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -79,10 +79,15 @@ const CONDITIONS: [&str; 20] = [
     "b.s LIKE REPLACE(REPLACE(a.s, '1', '_'), '-', '%')",
     "STARTSWITH(a.s || 'é', LEFT(b.s, CAST(b.y AS INT)))",
     "a.k = b.k AND a.s = SUBSTRING(b.s, 1, CHAR_LENGTH(a.s))",
+    "a.x > b.y + 60 AND a.id > b.id",
+    "a.s < b.s AND a.d + 80 < b.d",
+    "a.d < b.d AND b.m < a.m + 2",
+    "a.id + b.id < 150 AND (a.x > b.x OR b.x = a.x AND a.id > b.id)",
+    "a.m < b.m - 90 OR a.m <= b.m - 90 AND a.k = 1 OR a.x > 48 AND b.x > 48 AND a.x < b.x",
 ];
 
 /// The same condition, in which no inequality can be found.
-fn hidden(condition: &str) -> String {
+pub fn hidden(condition: &str) -> String {
     format!("CASE WHEN {condition} THEN a.id + b.id >= 0 ELSE FALSE END")
 }
 
@@ -100,6 +105,24 @@ fn a_streaming_join_finds_the_pairs_of_its_inequalities() {
         let wanted = BATCH.table(TABLES, &query(hidden(condition))).unwrap();
         let query = query(condition.into());
         in_each_way(&query, &[&SMALL_BUDGET], &|way| same_rows(&wanted, &way.table(TABLES, &query)?))
+            .unwrap();
+    }
+}
+
+#[test]
+fn an_interval_join_finds_the_pairs_of_further_inequalities() {
+    for (at, kind) in [(0, "FULL"), (1, "LEFT"), (7, "RIGHT"), (20, "")] {
+        let query = |on| {
+            format!(
+                "SELECT COUNT(*), COUNT(a.id), SUM(a.id * b.id) FROM e a {kind} JOIN e b
+                 ON b.ts BETWEEN a.ts - INTERVAL '30' SECOND AND a.ts + INTERVAL '20' SECOND AND {on}"
+            )
+        };
+        let [wanted, query] = [hidden(CONDITIONS[at]), CONDITIONS[at].into()].map(query);
+        assert!(
+            STREAMING.table(TABLES, &format!("EXPLAIN {query}")).unwrap().concat().contains("IntervalJoin")
+        );
+        same_rows(&BATCH.table(TABLES, &wanted).unwrap(), &SMALL_BUDGET.table(TABLES, &query).unwrap())
             .unwrap();
     }
 }

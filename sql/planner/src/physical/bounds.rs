@@ -12,6 +12,7 @@ use arrow_buffer::ScalarBuffer;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
 use flott_schema::Result;
+use flott_table::join::{reversed, successors};
 use flott_types::{Type, ZoneId};
 
 use super::inequality::Inequality;
@@ -27,6 +28,8 @@ const CHOICES_MAX: usize = 16;
 #[derive(Clone, Copy)]
 enum Adjustment {
     None,
+    /// They must differ.
+    Strict,
     /// Both are doubles, and this is added to the larger. Times count in milliseconds.
     Slack(f64),
     /// That of this side is the start of the other, or a pattern of `LIKE`.
@@ -46,20 +49,31 @@ struct Implied {
 pub struct Bound {
     /// For each side.
     programs: [(Program, Type); 2],
+    /// Whether it stands in for an inequality of the other direction.
+    is_reversed: bool,
     larger: usize,
     adjustment: Adjustment,
 }
 
-/// `left <= right` and `left >= right`. Two that make a band of the same columns are preferred.
-pub fn bounds(condition: &Expr, left_width: usize, zone: ZoneId) -> Result<[Option<Bound>; 2]> {
+/// `left <= right` and `left >= right`. Two that make a band of the same columns are preferred. If all have one direction, the second is reversed.
+/// Conditions on the `sliced` columns are left out.
+pub fn bounds(
+    condition: &Expr,
+    left_width: usize,
+    sliced: &[usize],
+    zone: ZoneId,
+) -> Result<[Option<Bound>; 2]> {
+    let is_sliced = |one: &Expr| columns([one]).iter().any(|at| sliced.contains(at));
     let mut all = Vec::new();
-    for one in conjuncts(condition).iter().filter(|one| one.is_deterministic()) {
-        let plain = |Inequality { operands, is_left_greater, .. }| Implied {
+    for one in conjuncts(condition).iter().filter(|one| one.is_deterministic() && !is_sliced(one)) {
+        let plain = |Inequality { operands, is_left_greater, is_strict }| Implied {
             operands,
             larger: usize::from(!is_left_greater),
-            adjustment: Adjustment::None,
+            adjustment: if is_strict { Adjustment::Strict } else { Adjustment::None },
         };
-        all.extend(Inequality::of(one, left_width).map(plain).chain(distances(one, left_width, zone)));
+        all.extend(
+            Inequality::implied_by(one, left_width).map(plain).chain(distances(one, left_width, zone)),
+        );
         all.extend(prefix(one, left_width).into_iter().flatten());
     }
     let [less, more] =
@@ -68,10 +82,17 @@ pub fn bounds(condition: &Expr, left_width: usize, zone: ZoneId) -> Result<[Opti
         (0..2).filter(|side| columns([&one.operands[*side]]) != columns([&other.operands[*side]])).count()
     };
     let pairs = less.iter().flat_map(|one| more.iter().map(move |other| [*one, *other]));
-    let chosen = pairs
-        .min_by_key(differences)
-        .map_or([less.first().copied(), more.first().copied()], |both| both.map(Some));
-    let compiled = |one: &Implied| -> Result<Bound> {
+    let chosen = pairs.min_by_key(differences).map_or_else(
+        || {
+            let other = |first: &Implied| all.iter().find(|one| differences(&[first, one]) > 0);
+            match all.first() {
+                Some(first) if first.larger == 1 => [Some(first), other(first)],
+                first => [first.and_then(other), first],
+            }
+        },
+        |both| both.map(Some),
+    );
+    let compiled = |one: &Implied, larger: usize| -> Result<Bound> {
         let program = |operand: &Expr| {
             let value = if matches!(one.adjustment, Adjustment::Slack(_)) && operand.ty.is_numeric() {
                 operand.clone().cast(&Type::Double)?
@@ -81,15 +102,24 @@ pub fn bounds(condition: &Expr, left_width: usize, zone: ZoneId) -> Result<[Opti
             Ok::<_, flott_schema::Error>((Program::new(None, std::slice::from_ref(&value), zone)?, value.ty))
         };
         let programs = [program(&one.operands[0])?, program(&one.operands[1])?];
-        Ok(Bound { programs, larger: one.larger, adjustment: one.adjustment })
+        Ok(Bound {
+            programs,
+            is_reversed: one.larger != larger,
+            larger: one.larger,
+            adjustment: one.adjustment,
+        })
     };
-    let [less, more] = chosen.map(|one| one.map(compiled).transpose());
+    let [less, more] = [1, 0].map(|larger| chosen[1 - larger].map(|one| compiled(one, larger)).transpose());
     Ok([less?, more?])
 }
 
 impl Bound {
     /// `None` if it fails for a row. The pairs then decide whether the query does.
     pub fn operand(&self, side: usize, rows: &ChangeBatch) -> Option<ArrayRef> {
+        self.adjusted(side, rows).map(|values| if self.is_reversed { reversed(&values) } else { values })
+    }
+
+    fn adjusted(&self, side: usize, rows: &ChangeBatch) -> Option<ArrayRef> {
         let (program, ty) = &self.programs[side];
         // No operand reads the clock.
         let values = program.run(rows, 0).ok()?.columns()[0].clone();
@@ -98,6 +128,7 @@ impl Bound {
             Adjustment::Prefix { side: own, is_pattern } if own == side => {
                 return limits_of_prefixes(&values, is_pattern, side == self.larger);
             }
+            Adjustment::Strict if side != self.larger => return Some(successors(values)),
             _ => return Some(values),
         };
         let values = doubles(&values, ty)?;

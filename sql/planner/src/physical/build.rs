@@ -229,8 +229,16 @@ impl Plan {
             return Ok((Box::new(move |_| Ok(spec.clone())), BadPairs::Fail));
         };
 
-        let test =
-            self.pair_test(at, condition, (&node.names, shape.types.concat()), Some(shape.types[0].len()))?;
+        let sliced = match operator {
+            Operator::Join { spec, .. } | Operator::ClockedJoin { spec, .. } => spec.sliced_times(),
+            _ => Vec::new(),
+        };
+        let test = self.pair_test(
+            at,
+            condition,
+            (&node.names, shape.types.concat()),
+            Some((shape.types[0].len(), &sliced)),
+        )?;
         if let Some(spec) = passing::join(operator, &test, node, name, &self.settings) {
             return Ok((Box::new(move |_| Ok(spec.clone())), BadPairs::Counted));
         }

@@ -101,20 +101,21 @@ impl Plan {
         }
     }
 
-    /// For a condition of the node `at` over pairs with these columns. With `left_width`, a join can search by it.
+    /// For a condition of the node `at` over pairs with these columns. A join's `search` has the width
+    /// of its left side, and the columns that it does not search by.
     pub(super) fn pair_test(
         &self,
         at: usize,
         condition: Option<&Expr>,
         (names, types): (&[String], Vec<Type>),
-        left_width: Option<usize>,
+        search: Option<(usize, &[usize])>,
     ) -> Result<PairTest> {
         let Some(expr) = condition else { return Ok(PairTest { strict: None, blame: None }) };
         // A retraction that fails although its row has not would leave that row behind.
         let (zone, sends_letters) = (self.settings.zone, self.sends_letters(at) && !self.nodes[at].0.retests);
         let mut compiled = JoinCondition::new(expr.clone(), names, zone)?.blaming_rows(sends_letters);
-        if let Some(left_width) = left_width {
-            compiled = compiled.with_bounds(left_width, zone)?;
+        if let Some((left_width, sliced)) = search {
+            compiled = compiled.with_bounds(left_width, sliced, zone)?;
         }
         let blame =
             Blame { names: names.into(), types, is_at_source: false, sends_letters, ..self.blame(at, at) };

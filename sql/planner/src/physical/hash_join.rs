@@ -39,7 +39,7 @@ impl HashJoin {
             at,
             self.condition.as_ref(),
             (&names, spec.types.concat()),
-            Some(spec.types[0].len()),
+            Some((spec.types[0].len(), &[])),
         )?;
         let key = partition_key(spec.types[0][..spec.keys()].iter().map(Type::arrow));
         let [left, right] = [0, 1].map(|side| match self.broadcast {

@@ -2,7 +2,7 @@
 
 use flott_expr::Expr;
 
-use crate::exprs::{ExprExt, columns, inequalities};
+use crate::exprs::{ExprExt, columns, implied_inequalities, inequalities};
 
 pub struct Inequality {
     /// Each over the columns of its own side.
@@ -14,10 +14,23 @@ pub struct Inequality {
 impl Inequality {
     /// Those that a comparison of a left with a right value implies. An equality gives two.
     pub fn of(condition: &Expr, left_width: usize) -> impl Iterator<Item = Self> {
+        Self::among(inequalities(condition), condition, left_width)
+    }
+
+    /// The same for any condition, which may ask for more.
+    pub fn implied_by(condition: &Expr, left_width: usize) -> impl Iterator<Item = Self> {
+        Self::among(implied_inequalities(condition), condition, left_width)
+    }
+
+    fn among(
+        all: Vec<(&Expr, &Expr, bool)>,
+        condition: &Expr,
+        left_width: usize,
+    ) -> impl Iterator<Item = Self> {
         let is_of = move |expr: &Expr, is_left: bool| {
             columns([expr]).iter().map(|at| (*at < left_width) == is_left).min() == Some(true)
         };
-        inequalities(condition).into_iter().filter_map(move |(small, large, is_strict)| {
+        all.into_iter().filter_map(move |(small, large, is_strict)| {
             let is_left_greater = is_of(large, true);
             let [left, right] = if is_left_greater { [large, small] } else { [small, large] };
             let fits = left.ty == right.ty && !left.ty.is_nested() && condition.is_deterministic();

@@ -68,7 +68,7 @@ impl Plan {
             at,
             join.condition.as_ref(),
             (&self.nodes[at].0.names, join.shape.types.concat()),
-            Some(join.shape.types[0].len()),
+            Some((join.shape.types[0].len(), &[])),
         )
     }
 

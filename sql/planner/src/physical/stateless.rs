@@ -181,8 +181,8 @@ impl JoinCondition {
     }
 
     /// Lets a join search by the condition's inequalities.
-    pub fn with_bounds(self, left_width: usize, zone: ZoneId) -> Result<Self> {
-        Ok(JoinCondition { bounds: bounds(&self.expr, left_width, zone)?, ..self })
+    pub fn with_bounds(self, left_width: usize, sliced: &[usize], zone: ZoneId) -> Result<Self> {
+        Ok(JoinCondition { bounds: bounds(&self.expr, left_width, sliced, zone)?, ..self })
     }
 }
 
