@@ -153,6 +153,8 @@ impl Revision {
     pub(crate) const CHAINS_WATERMARKS: Revision = Revision(6);
     /// A temporal join keeps all versions of a view over several files.
     pub(crate) const ORDERS_VERSIONS: Revision = Revision(7);
+    /// Anti joins that are written as left joins make no pairs, and semi joins need no time to live.
+    pub(crate) const SEMI_JOINS: Revision = Revision(8);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -162,7 +164,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::ORDERS_VERSIONS
+        Revision::SEMI_JOINS
     }
 }
 
@@ -233,6 +235,10 @@ impl PlannerSettings {
 
     pub(crate) fn expires_subqueries(&self) -> bool {
         self.is_planned_with_ttl && !self.is_batch && self.has(Feature::Optimizer)
+    }
+
+    pub(crate) fn has_semi_joins(&self) -> bool {
+        self.revision >= Revision::SEMI_JOINS && self.reduces_streams()
     }
 
     pub(crate) fn limits_ranks(&self) -> bool {

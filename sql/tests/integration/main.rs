@@ -2,6 +2,7 @@
 
 mod aggregates;
 mod answers;
+mod anti_joins;
 mod batches;
 mod captures;
 mod cases;

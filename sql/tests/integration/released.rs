@@ -43,6 +43,11 @@ fn subqueries_with_a_time_to_live() {
 }
 
 #[test]
+fn anti_joins_and_extremes() {
+    restores_and_rescales("anti", &[]);
+}
+
+#[test]
 fn temporal_joins() {
     restores_and_rescales("temporal", &[]);
 }

@@ -204,6 +204,54 @@ fn a_semi_join_finds_a_partner_by_each_comparison() {
 }
 
 #[test]
+fn only_outer_values_that_may_be_few_look_for_their_partners_together() {
+    // The joins without a time to live, and with one.
+    for (test, wanted) in [
+        ("b.n > a.n AND b.n / 2 < a.n", [1, 1]),
+        ("b.n <> a.n AND b.ts > a.ts", [1, 1]),
+        ("a.s LIKE CAST(b.n AS STRING) || '%'", [1, 1]),
+        ("ABS(b.n - a.n) < 5", [2, 1]),
+        ("b.n <> a.n AND b.n / 2 < a.n", [2, 1]),
+        ("POSITION(a.s IN CAST(b.n AS STRING)) > 0", [2, 2]),
+    ] {
+        let sql = format!(
+            "SELECT n FROM (SELECT *, CAST(n AS STRING) AS s FROM a) a WHERE EXISTS (SELECT * FROM b WHERE b.k = a.k AND {test})"
+        );
+        assert_eq!([&STREAMING, &EXPIRING].map(|way| joins(way, &sql).len()), wanted, "{test}");
+    }
+}
+
+#[test]
+fn a_left_join_that_asks_for_padded_rows_lets_both_sides_expire() {
+    for padded in [
+        "b",
+        "(SELECT k, n FROM b UNION ALL SELECT k, k FROM inserts)",
+        "(SELECT DISTINCT k, n FROM b)",
+        "(SELECT MAX(k) AS k, n FROM b GROUP BY n)",
+    ] {
+        for test in ["TRUE", "p.n BETWEEN a.n AND a.n + 5"] {
+            let sql =
+                format!("SELECT a.n FROM a LEFT JOIN {padded} p ON a.k = p.k AND {test} WHERE p.k IS NULL");
+            assert_eq!(lifetimes(&sql).unwrap()[0], "5 s", "{sql}");
+        }
+    }
+}
+
+#[test]
+fn a_random_condition_of_a_left_join_is_drawn_for_each_pair() {
+    let joins =
+        joins(&STREAMING, "SELECT a.n FROM a LEFT JOIN b ON a.k = b.k AND RAND() < 0.5 WHERE b.k IS NULL");
+    assert!(joins.len() == 1 && !joins[0].contains("distinct="), "{joins:?}");
+}
+
+#[test]
+fn a_semi_join_of_endless_streams_needs_an_equality_or_a_time_to_live() {
+    let sql = "SELECT n FROM a WHERE EXISTS (SELECT * FROM b WHERE b.n > a.n AND b.k > a.k)";
+    assert!(plan(&STREAMING, sql).unwrap_err().contains("no equality"));
+    assert_eq!(lifetimes(sql).unwrap(), ["5 s"]);
+}
+
+#[test]
 fn a_semi_join_updates_exactly_if_its_outer_rows_do() {
     let way = Way { more: "SET 'table.exec.state.ttl' = '5 s';", ..STREAMING };
     let ranked = "(SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts) AS rn FROM a) x";

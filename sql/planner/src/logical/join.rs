@@ -5,9 +5,10 @@ use flott_table::join::Expiry;
 use flott_table::window::Delay;
 use flott_types::Type;
 
+use super::apply::has_parameter;
 use super::op::Op;
 use super::rel::{Field, Rel, Role};
-use crate::exprs::{ExprExt, all_of, columns, inequalities};
+use crate::exprs::{ExprExt, all_of, columns, inequalities, may_fail_in_passing, rejects_nulls};
 
 /// Larger offsets from a row time bound nothing, and could overflow.
 const OFFSET_MAX_MS: i64 = 1 << 50;
@@ -83,6 +84,22 @@ fn expiry(inputs: &[Rel], on: &[Expr], side: usize, is_time: fn(Role) -> bool) -
     bounds.min_by_key(|expiry| expiry.delay_ms)
 }
 
+/// Whether rules may find further keys in a condition. They do so only for the plain join.
+fn may_hide_key(condition: &Expr) -> bool {
+    fn has_key(branch: &Expr) -> bool {
+        match branch.as_call() {
+            Some(("AND", parts)) => parts.iter().any(has_key),
+            Some(("<" | "<=" | ">" | ">=" | "<>", parts)) => columns(parts).len() < 2,
+            _ => true,
+        }
+    }
+    match condition.as_call() {
+        _ if columns([condition]).len() < 2 => false,
+        Some(("OR", branches)) => branches.iter().all(has_key),
+        call => matches!(call, Some(("CASE" | "=" | "ARRAY_CONTAINS", _))),
+    }
+}
+
 impl Joining {
     pub fn of(inputs: &[Rel], on: &[Expr]) -> Self {
         let key = |condition: &Expr| {
@@ -129,6 +146,14 @@ impl Joining {
         };
         Joining { keys, rest, method }
     }
+
+    /// Whether a semi join of streams gives the same rows as a join, and no rule has a better plan.
+    pub fn suits_semi_join(&self) -> bool {
+        let mut all = self.keys.iter().flat_map(|key| &key.sides).chain(&self.rest);
+        !matches!(self.method, Method::Lookup | Method::Window(..))
+            && all.all(|one| one.is_deterministic() && !has_parameter(one) && !may_fail_in_passing(one))
+            && !self.rest.iter().any(|one| may_hide_key(one))
+    }
 }
 
 pub(super) fn has_cross_join(rel: &Rel) -> bool {
@@ -159,6 +184,16 @@ impl Rel {
     /// Whether it is a join that does not depend on time.
     pub fn is_regular_join(&self) -> bool {
         matches!(&self.op, Op::Join { on, .. } if Joining::of(&self.inputs, on).method == Method::Regular)
+    }
+
+    /// Whether a condition above a left or right join passes only padded rows, since no pair has NULL in its column.
+    pub fn passes_only_padded(&self, condition: &Expr) -> bool {
+        let Op::Join { outer: outer @ ([true, false] | [false, true]), on } = &self.op else { return false };
+        let Some(("IS NULL", [operand])) = condition.as_call() else { return false };
+        operand.as_column().is_some_and(|column| {
+            outer[usize::from(column < self.inputs[0].width())]
+                && on.iter().any(|one| rejects_nulls(one, &|at| at == column))
+        })
     }
 
     /// Keeps new conditions from making an interval or window join, which would drop late rows.

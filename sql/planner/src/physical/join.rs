@@ -81,7 +81,14 @@ pub(super) fn show_condition(
 }
 
 impl Lowering<'_> {
-    pub(super) fn join(&self, rel: &Rel, outer: [bool; 2], on: &[Expr], needed: &[usize]) -> Result<Node> {
+    /// It may lack rows that do not pass the reader's `filter`.
+    pub(super) fn join(
+        &self,
+        rel: &Rel,
+        (outer, on): ([bool; 2], &[Expr]),
+        needed: &[usize],
+        filter: &[Expr],
+    ) -> Result<Node> {
         if rel.inputs[1].is_lookup()
             && let Some(node) = self.key_lookup(rel, outer[0], on, needed)?
         {
@@ -100,7 +107,10 @@ impl Lowering<'_> {
         if let Some(node) = self.dynamic_filter(rel, (outer, on), &joining, needed)? {
             return Ok(node);
         }
-        self.stored_join(rel, (outer, on), joining, None, needed)
+        let is_anti_join = matches!((joining.method, outer), (Method::Interval(_), [true, false]))
+            && self.settings.has_semi_joins()
+            && filter.iter().any(|one| rel.passes_only_padded(one));
+        self.stored_join(rel, (outer, on), joining, is_anti_join.then_some(Semi::Unmatched), needed)
     }
 
     /// It is a left join that emits no pairs.
@@ -147,8 +157,10 @@ impl Lowering<'_> {
             });
         }
         let positions = lay_out(&rel.inputs, &rest, needed, &mut layouts);
-        let extremes =
-            semi.and_then(|_| extremes(&rest, rel.inputs[0].width(), &mut layouts[1])).unwrap_or_default();
+        let extremes = semi
+            .filter(|_| method == Method::Regular)
+            .and_then(|_| extremes(&rest, rel.inputs[0].width(), &mut layouts[1]))
+            .unwrap_or_default();
         let is_inner = outer == [false; 2];
         let may_wait = is_inner && matches!(method, Method::Regular | Method::Lookup);
         let may_send = may_wait || is_inner && matches!(method, Method::Interval(_));
@@ -226,7 +238,10 @@ impl Lowering<'_> {
                 "IntervalJoin",
                 stateful(
                     Operator::Join {
-                        spec: StreamingJoin::new(shape, retracts, varying, Some(both)),
+                        spec: StreamingJoin {
+                            semi,
+                            ..StreamingJoin::new(shape, retracts, varying, Some(both))
+                        },
                         condition,
                     },
                     "the rows within the interval",

@@ -123,7 +123,7 @@ impl Lowering<'_> {
             {
                 self.multi_join(rel, chain, needed)
             }
-            Op::Join { outer, on } => self.join(rel, *outer, on, needed),
+            Op::Join { outer, on } => self.join(rel, (*outer, on), needed, filter),
             Op::SemiJoin { kind, on } if !rel.is_batch => self.streaming_semi_join(rel, *kind, on, needed),
             Op::SemiJoin { kind, on } => self.semi_join(rel, *kind, on, needed),
             Op::Temporal(join) => self.temporal_join(rel, join, needed),

@@ -1,6 +1,7 @@
-//! With a time to live, a join stores the distinct keys of an input itself.
+//! Has a join store the distinct keys of an input itself, which saves an operator.
 //!
-//! A `DISTINCT` emits a key only once. If the two expired apart, the join would lose a key that is in use, or get it twice.
+//! A time to live needs that. A `DISTINCT` emits a key only once, so if the two expired apart, the join would lose a key that is
+//! in use, or get it twice.
 
 use flott_table::aggregate::Group;
 use flott_table::state::Emit;
@@ -77,7 +78,7 @@ fn must_last(subquery: &Node, outer: &Node) -> bool {
 
 pub(super) fn rewrite(mut node: Node, settings: &PlannerSettings) -> Node {
     let Step::Stateful { spec: Operator::Join { spec, .. }, keys, .. } = &mut node.step else { return node };
-    if !settings.expires_subqueries() || spec.expiry.is_some() {
+    if !(settings.expires_subqueries() || settings.has_semi_joins()) || spec.expiry.is_some() {
         return node;
     }
     if spec.semi.is_some() {
@@ -90,7 +91,9 @@ pub(super) fn rewrite(mut node: Node, settings: &PlannerSettings) -> Node {
         let distinct = distinct_below(&node.inputs[side])?;
         let is_subquery = distinct.ttl == JOINED_KEYS;
         // One that updates repeats its rows, which renews later state too.
-        let is_plain = [distinct.ttl, node.ttl] == [[None; 2]; 2] && !distinct.retracts();
+        let is_plain = settings.expires_subqueries()
+            && [distinct.ttl, node.ttl] == [[None; 2]; 2]
+            && !distinct.retracts();
         let fits = !spec.shape.outer[side] && is_unique(&node.inputs[side]);
         (fits && (is_subquery || is_plain)).then_some((side, is_subquery))
     };

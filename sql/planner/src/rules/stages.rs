@@ -27,15 +27,17 @@ enum Applies {
     ExpandingWithBatchOperators,
     /// It changes how often an expression is computed, and which keys are unique.
     AvoidingPairs,
+    WithSemiJoinsOfStreams,
 }
 
-const RULES: [(&str, Applies, Rewrite); 15] = [
+const RULES: [(&str, Applies, Rewrite); 16] = [
     ("or_factoring", Applies::Always, or_factoring::RULE),
     ("outer_join_simplification", Applies::Always, outer_join_simplification::RULE),
     ("predicate_pushdown", Applies::Always, predicate_pushdown::RULE),
     ("reuse_filters", Applies::Always, reuse_filters::RULE),
     ("false_filter_elimination", Applies::InBatch, false_filter_elimination::RULE),
     ("outer_to_anti_join", Applies::WithBatchOperators, outer_to_anti_join::RULE),
+    ("outer_to_anti_join", Applies::WithSemiJoinsOfStreams, outer_to_anti_join::ON_OTHER_STREAMS),
     ("join_elimination", Applies::InBatch, join_elimination::RULE),
     ("join_reordering", Applies::Always, join_reordering::RULE),
     ("as_of_join", Applies::AvoidingPairs, as_of_join::RULE),
@@ -66,6 +68,7 @@ pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
             Applies::InBatch => settings.is_batch,
             Applies::WithBatchOperators => settings.uses_batch_operators(),
             Applies::AvoidingPairs => settings.avoids_pairs(),
+            Applies::WithSemiJoinsOfStreams => settings.has_semi_joins(),
             Applies::Expanding => settings.expands_disjunctions(),
             Applies::ExpandingWithBatchOperators => {
                 settings.expands_disjunctions() && settings.uses_batch_operators()

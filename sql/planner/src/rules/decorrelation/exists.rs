@@ -2,7 +2,7 @@
 //!
 //! Without batch operators, a semi join is a join with the distinct keys of the subquery. So a change of the subquery
 //! reaches the outer rows only if it adds or removes a key, and inserts cause only inserts.
-//! With a time to live, a filter that compares a row with inserts is a real semi join, whose rows can expire.
+//! A filter that compares a row with inserts is a real semi join, if it has a time to live or no extreme decides it.
 
 use flott_expr::Expr;
 use flott_schema::Result;
@@ -12,8 +12,8 @@ use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, Outer, Parameters, equal, is_outer_only, shifted};
 use super::value::has_one_row;
-use crate::exprs::{ExprExt, intern, may_fail_in_passing};
-use crate::logical::{Aggregate, JOINED_KEYS, Joining, Method, Op, Rel, Semi, Test, has_parameter};
+use crate::exprs::{ExprExt, implied_inequalities, intern, is_exact};
+use crate::logical::{Aggregate, JOINED_KEYS, Joining, Op, Rel, Semi, Test, has_parameter, of_one_side};
 
 fn is_null(value: &Expr) -> Result<Expr> {
     Expr::call("IS NULL", vec![value.clone()])
@@ -47,6 +47,23 @@ fn unknowns(comparisons: &[Expr]) -> Result<[Vec<Expr>; 2]> {
 
 fn are_equalities(comparisons: &[Expr]) -> bool {
     comparisons.iter().all(|one| matches!(one.as_call(), Some(("=", _))))
+}
+
+/// Whether order alone tells if a row has a partner, or nearly: by one `<>` or prefix, or by at most two inequalities.
+fn is_ordered(conditions: &[Expr], left_width: usize) -> bool {
+    let side = |value: &Expr| Some(of_one_side(value, left_width)?.0);
+    let are_opposed = |one: &Expr, other: &Expr| {
+        side(one).zip(side(other)).is_some_and(|(one, other)| one != other)
+            && one.ty == other.ty
+            && !one.ty.is_nested()
+    };
+    let inequalities = |one: &Expr| match one.as_call()? {
+        ("<>", [first, second]) => (are_opposed(first, second) && is_exact(&first.ty)).then_some(2),
+        ("LIKE" | "STARTSWITH", [text, prefix]) => (side(text)? < side(prefix)?).then_some(2),
+        _ => implied_inequalities(one).iter().any(|(small, large, _)| are_opposed(small, large)).then_some(1),
+    };
+    let count: Option<usize> = conditions.iter().filter(|one| side(one).is_none()).map(inequalities).sum();
+    count.is_some_and(|count| count <= 2)
 }
 
 impl Outer<'_> {
@@ -153,31 +170,56 @@ impl Outer<'_> {
             true => has_residual && self.span != Span::empty(),
             false => has_residual || !part.conditions.iter().any(is_outer_only),
         };
-        if is_cheap && self.settings.uses_batch_operators() || self.expires_as_semi_join(&inputs, &on, &part)
+        if is_cheap && self.settings.uses_batch_operators()
+            || self.is_semi_join_of_streams(&inputs, &on, &part, !wanted || inputs[0].updates)?
         {
-            return Ok(Rel::semi_join(inputs, if wanted { Semi::Matched } else { Semi::Unmatched }, on));
+            return Ok(Rel::semi_join(inputs, if wanted { Semi::Matched } else { Semi::Unmatched }, on)
+                .at(self.span));
         }
         let [left, _] = inputs;
         let (joined, marker) = self.with_keys(left, part, !wanted)?;
         Ok(if wanted { joined } else { joined.filter(vec![is_null(&marker)?]) }.truncate(width))
     }
 
-    /// A comparison otherwise needs the distinct outer values, which cannot expire. The retraction of a partner that has
-    /// expired would cancel another, so the subquery must have only inserts.
-    fn expires_as_semi_join(&self, inputs: &[Rel], on: &[Expr], part: &Lifted) -> bool {
+    /// The retraction of a partner that has expired would cancel another, so the subquery must have only inserts.
+    fn suits_streams(&self, inputs: &[Rel], on: &[Expr]) -> bool {
+        let (joining, is_nested) =
+            (Joining::of(inputs, on), inputs.iter().any(|input| input.has_expr(&has_parameter)));
+        let may_lack_keys = self.settings.has_semi_joins() && self.span != Span::empty();
+        !inputs[1].updates
+            && !is_nested
+            && (may_lack_keys || !joining.keys.is_empty())
+            && joining.suits_semi_join()
+    }
+
+    /// A comparison otherwise needs the distinct outer values, which cannot expire.
+    fn is_semi_join_of_streams(
+        &self,
+        inputs: &[Rel],
+        on: &[Expr],
+        part: &Lifted,
+        updates: bool,
+    ) -> Result<bool> {
         let compared = Vec::from_iter(part.conditions.iter().filter(|one| self.is_residual(one)));
-        if !self.settings.expires_subqueries() || compared.is_empty() || part.rel.updates {
-            return false;
+        if compared.is_empty() || !self.suits_streams(inputs, on) {
+            return Ok(false);
         }
-        // Rules find further keys in these, but only for the plain join.
-        let may_hide_key =
-            |one: &&Expr| matches!(one.as_call(), Some(("OR" | "CASE" | "=" | "ARRAY_CONTAINS", _)));
-        let Joining { keys, method, .. } = Joining::of(inputs, on);
-        let has_better_join =
-            matches!(method, Method::Lookup | Method::Window(..)) || compared.iter().any(may_hide_key);
-        let is_nested = inputs.iter().any(|input| input.has_expr(&has_parameter));
-        !(keys.is_empty() || has_better_join || is_nested)
-            && on.iter().all(|one| one.is_deterministic() && !has_parameter(one) && !may_fail_in_passing(one))
+        // Rows that share their outer values would each meet all partners, where those values meet them once. Few share a time.
+        // With a time to live the price is state that grows, so numbers are not taken for few either.
+        let may_be_few = |value: &Expr| match value.ty {
+            Type::String | Type::Boolean => true,
+            Type::Timestamp(_) | Type::TimestampLtz(_) => false,
+            _ => !self.settings.expires_subqueries(),
+        };
+        if self.parameters(compared).values().all(may_be_few)
+            && !is_ordered(&Joining::of(inputs, on).rest, inputs[0].width())
+        {
+            return Ok(false);
+        }
+        Ok(self.settings.expires_subqueries()
+            || self.settings.has_semi_joins()
+                && self.extremes(part, updates)?.is_none()
+                && self.of_inserts(part)?.is_none())
     }
 
     fn has_row(&self, left: Rel, part: Lifted) -> Result<(Rel, Expr)> {
@@ -233,14 +275,20 @@ impl Outer<'_> {
             let marker = joined.column(joined.width() - 1);
             return Ok((joined, marker));
         }
-        part = self.of_inserts(&part)?.unwrap_or(part);
+        let thinned = self.of_inserts(&part)?;
+        let may_stream = thinned.is_none() && self.settings.has_semi_joins();
+        part = thinned.unwrap_or(part);
         let has_residual = part.conditions.iter().any(|one| self.is_residual(one));
-        if has_residual && self.settings.uses_batch_operators() && self.span != Span::empty() {
+        let is_batch = self.settings.uses_batch_operators() && self.span != Span::empty();
+        if has_residual && (is_batch || may_stream) {
             // Each outer value needs one partner, not all.
             let domain = self.domain(&self.parameters(&part.conditions));
             let on = shifted(&part.conditions, domain.rel.width());
-            let on = on.iter().map(|one| self.substituted(one, &domain.conditions)).collect();
-            part = Lifted { rel: Rel::semi_join([domain.rel, part.rel], Semi::Matched, on), ..domain };
+            let on = Vec::from_iter(on.iter().map(|one| self.substituted(one, &domain.conditions)));
+            let inputs = [domain.rel, part.rel.clone()];
+            if is_batch || self.suits_streams(&inputs, &on) {
+                part = Lifted { rel: Rel::semi_join(inputs, Semi::Matched, on).at(self.span), ..domain };
+            }
         }
         let (part, keys, mut on) = self.keyed(part, Parameters::new())?;
         let mut project = Vec::new();
