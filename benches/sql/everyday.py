@@ -16,6 +16,10 @@ RECENT = "b.ts >= a.ts - INTERVAL '5' SECOND"
 DAY_JOIN = f"""SELECT a.k, b.n FROM {windows("TUMBLE", "'1' DAY")} a JOIN {windows("TUMBLE", "'1' DAY", table="t1")} b
     ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end AND b.ts <= a.ts AND {RECENT}"""
 PAIRS = "t0 a JOIN t1 b ON a.k = b.k"
+DAY = "b.ts >= a.ts - INTERVAL '1' DAY"
+NEAR = "b.n BETWEEN a.n AND a.n + 1"
+UNMATCHED = "SELECT a.k FROM t0 a LEFT JOIN t1 b ON a.k = b.k {} WHERE b.k IS NULL"
+BETTER = "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 WHERE k = a.k AND n > a.n AND ts > a.ts)"
 TOTALS = "(SELECT MOD(k, 100) AS k, SUM(n) AS total FROM t0 GROUP BY MOD(k, 100))"
 SESSIONS = windows("SESSION", SHORT, table="t0 PARTITION BY k")
 VERSIONS = "WITH v AS (SELECT k, n, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS r FROM t1) WHERE r = 1)"
@@ -54,7 +58,7 @@ QUERIES = [
     ("a join on `a = b OR c = d`", "even", "SELECT a.k, b.n FROM t0 a JOIN t1 b ON a.n = b.n OR a.s = b.s"),
     ("the same as a left join, in batch mode", "batch", "SELECT a.k, b.n FROM t0 a LEFT JOIN t1 b ON a.n = b.n OR a.s = b.s"),
     ("the same in `NOT EXISTS`", "even", "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 b WHERE a.n = b.n OR a.s = b.s)"),
-    ("a join on a band of numbers, with a hot key", "hot", "SELECT a.k FROM t0 a JOIN t1 b ON a.k = b.k AND b.n BETWEEN a.n AND a.n + 1"),
+    ("a join on a band of numbers, with a hot key", "hot", f"SELECT a.k FROM {PAIRS} AND {NEAR}"),
     ("the same on `a.n + 1 = b.n`, as a left join", "hot", "SELECT a.k, b.s FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND a.n + 1 = b.n"),
     (
         "the same on `ABS(TIMESTAMPDIFF(..)) < 5`",
@@ -89,6 +93,13 @@ QUERIES = [
         "expiring",
         f"SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * {EARLIER} AND {RECENT})",
     ),
+    ("the same of a larger value at a later time", "expiring", BETTER),
+    ("the same without a time to live", "hot", BETTER),
+    ("`EXISTS` within the last day as a column, with a hot key", "hot", f"SELECT k, EXISTS (SELECT * {EARLIER} AND {DAY}) AS e FROM t0 a"),
+    ("rows without a partner by a left join, with a hot key", "hot", UNMATCHED.format("")),
+    ("the same within the last day", "hot", UNMATCHED.format(f"AND b.ts <= a.ts AND {DAY}")),
+    ("the same for a later row, with a tie-breaker", "hot", UNMATCHED.format("AND (b.ts > a.ts OR b.ts = a.ts AND b.n > a.n)")),
+    ("a join within the last day on a band of numbers", "hot", f"SELECT a.k FROM {PAIRS} AND b.ts <= a.ts AND {DAY} AND {NEAR}"),
     (
         "an as-of join by `ROW_NUMBER()`, with a hot key",
         "hot",
