@@ -58,7 +58,7 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
 
 pub const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 25] = [
+const CONDITIONS: [&str; 26] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -84,6 +84,7 @@ const CONDITIONS: [&str; 25] = [
     "a.d < b.d AND b.m < a.m + 2",
     "a.id + b.id < 150 AND (a.x > b.x OR b.x = a.x AND a.id > b.id)",
     "a.m < b.m - 90 OR a.m <= b.m - 90 AND a.k = 1 OR a.x > 48 AND b.x > 48 AND a.x < b.x",
+    "a.x > 20 AND b.y < 9 AND ABS(a.x - b.x) < 30 AND a.s LIKE LEFT(b.s, 3) || '%'",
 ];
 
 /// The same condition, in which no inequality can be found.

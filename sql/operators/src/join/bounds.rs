@@ -23,7 +23,7 @@ impl Bounds {
             return;
         }
         while let Some((run, targets)) = self.runs.pop_if(|(_, targets)| targets.len() <= 2 * entries.len()) {
-            entries.extend(run.bounds().zip(targets));
+            entries.extend((0..).zip(targets).filter_map(|(at, target)| Some((run.bounds_at(at)?, target))));
         }
         entries.sort();
         let run = Ordered::of_sorted(entries.iter().map(|(bounds, _)| *bounds));
@@ -34,13 +34,17 @@ impl Bounds {
         self.runs.iter().map(|(run, targets)| run.bytes() + size_of_val(&targets[..])).sum()
     }
 
-    pub fn entries(&self) -> usize {
-        self.runs.iter().map(|(_, targets)| targets.len()).sum()
-    }
-
-    /// That of each entry.
-    pub fn blocks(&self) -> impl Iterator<Item = u32> {
-        self.runs.iter().flat_map(|(_, targets)| targets).map(|[block, _]| *block)
+    /// Visits the targets of the entries that fit the limits, and moves out those for which that returns `true`.
+    pub fn take(&mut self, limits: Limits, taken: &mut Vec<Entry>, mut visit: impl FnMut(Target) -> bool) {
+        for (run, targets) in &mut self.runs {
+            let mut rest = run.narrowed([0, targets.len() as u32], limits);
+            while let Some(at) = run.next(&mut rest, limits) {
+                if visit(targets[at as usize]) {
+                    taken.extend(run.bounds_at(at).map(|bounds| (bounds, targets[at as usize])));
+                    run.remove(at);
+                }
+            }
+        }
     }
 
     /// Adds the target of each entry that fits the limits. It gives up if `found` would have more than `most`.

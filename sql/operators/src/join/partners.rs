@@ -26,7 +26,7 @@ pub struct Partners {
     /// A chunk is full at so many rows.
     pub rows_max: usize,
     /// Whether rows that have a match are left out.
-    pub skips_matched: bool,
+    skips_matched: bool,
     /// Whether a row starts with its match count, and whether a number follows: its deadline, or its count in a set.
     has_count: bool,
     has_number: bool,

@@ -2,13 +2,13 @@
 //!
 //! An index names a row by its hash and its *block*: a page of a list, or a span of a log. It is no state. One scan
 //! builds it, and blocks that were written are read again before its next use. Entries of rows that are gone only
-//! cost a read. So do those of a semi join's left rows that have got their match, until the index is thinned.
+//! cost a read. A semi join's left rows leave the index at their first match.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use hashbrown::{DefaultHashBuilder, HashMap};
+use hashbrown::{DefaultHashBuilder, HashMap, HashSet};
 
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
@@ -19,10 +19,10 @@ use super::bounds::{Bounds, Entry, Target, WHOLE};
 use super::changes::Change;
 use super::meeting::Run;
 use super::pairs::Condition;
-use super::partners::Partners;
+use super::partners::{COUNT_BYTES, Partners, has_match};
 use super::side::{Place, Side};
 use crate::batch::join::ordered::{Limits, bounds_of, limits_of};
-use crate::lists::entries;
+use crate::lists::{Cursor, entries};
 
 /// A log up to this size is compared with each change, and a larger one is indexed in spans of a quarter as much.
 pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
@@ -30,8 +30,11 @@ pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 const SCANS_MAX: usize = if cfg!(test) { 4 } else { 16 };
 /// A step finds about so many pairs of a change and a target.
 const VISITS_MAX: usize = if cfg!(test) { 8 } else { 1 << 18 };
-/// A step that ends for the index to be thinned has found at least so many.
-const FOUND_MIN: usize = if cfg!(test) { 2 } else { 1024 };
+/// A row that needs one match gets so many partners first, and so many times more in each further step.
+const FIRST_FOUND: usize = 2;
+const FOUND_GROWTH: usize = 4;
+/// A stored row that is to get so many meets all, which costs less for each.
+const FOUND_MAX: usize = 1024;
 /// Indexes may take so much, whatever the pool allows.
 const BYTES_MIN: usize = if cfg!(test) { 16 << 10 } else { 1 << 20 };
 /// What an index takes when it is empty, for each row, and for each block.
@@ -60,19 +63,9 @@ struct Index {
     log_end: u32,
     /// Those that were read for it, some of them repeatedly.
     rows: usize,
-    /// How many entries were found since it was thinned.
-    found: usize,
 }
 
 impl Index {
-    /// Has the blocks with entries read again, once finding them has cost about as much.
-    fn thin(&mut self) {
-        if 2 * self.found > self.bounds.entries() {
-            self.written.extend(std::mem::take(&mut self.bounds).blocks());
-            self.found = 0;
-        }
-    }
-
     fn bytes(&self) -> usize {
         LIST_BYTES + self.bounds.bytes() + BLOCK_BYTES * self.blocks.len()
     }
@@ -87,13 +80,31 @@ impl Index {
     }
 }
 
-/// The blocks for the first changes of a key, and the changes that remain.
+/// Which of the pairs that the inequalities allow are wanted.
+#[derive(Clone, PartialEq)]
+pub enum Wanted {
+    All,
+    /// So many for each row of the changes.
+    Few(usize),
+    /// So many for each stored row. Its entry is then taken from the index, so that later changes do not find it.
+    FewOfStored(usize),
+    /// The same, if the rows of some taken entries still have no match.
+    Unmatched(usize, Vec<Entry>),
+}
+
+impl Wanted {
+    /// For the changes of a side of a semi join, where a left row needs one match.
+    pub fn of_semi_join(side: usize) -> Self {
+        if side == 0 { Wanted::Few(FIRST_FOUND) } else { Wanted::FewOfStored(1) }
+    }
+}
+
+/// The blocks for the first changes of a key, and the searches that follow once those are joined.
+#[derive(Default)]
 pub struct Visits {
     /// Each change has the hash of the rows that it meets, and those ascend. Without hashes, it meets the whole block.
     pub blocks: Vec<(Place, Vec<Change>, Vec<u32>)>,
-    /// Those among them that have further partners.
-    pub cut: Vec<Change>,
-    pub rest: Vec<Change>,
+    pub next: Vec<(Wanted, Vec<Change>)>,
 }
 
 /// The indexes of one stored side.
@@ -146,14 +157,26 @@ impl Search {
     }
 
     /// `list` is a key's log or its first page. Returns `None` if the changes are to meet all its rows.
-    /// The `limits` of the changes' batch are computed at their first use. Each row gets `enough` partners at most.
+    /// The `limits` of the changes' batch are computed at their first use.
     pub fn visits(
         &mut self,
         stored: &mut Side,
         (key, list): (&[u8], Place),
-        (changes, enough): (&[Change], usize),
+        (changes, mut wanted): (&[Change], Wanted),
         (batch, limits): (&ChangeBatch, &mut Vec<Limits>),
     ) -> Result<Option<Visits>> {
+        let mut returned = Vec::new();
+        if let (Wanted::Unmatched(enough, taken), Some(first)) = (&wanted, list.page()) {
+            returned = self.unmatched(stored, first, taken)?;
+            wanted = if *enough < changes.len().min(FOUND_MAX) {
+                Wanted::FewOfStored(*enough)
+            } else {
+                Wanted::All
+            };
+            if returned.is_empty() {
+                return Ok(Some(Visits::default()));
+            }
+        }
         let (name, rows) = match list {
             Place::Page(cursor) => (List::Pages(cursor.list()), cursor.rows()),
             _ => (List::Log(key.into()), usize::MAX),
@@ -168,20 +191,31 @@ impl Search {
         (index.scans, index.is_used) = (SCANS_MAX.min(index.scans + changes.len() + 2), true);
         let mut visits = None;
         if index.scans == SCANS_MAX {
-            if self.decoded.skips_matched {
-                index.thin();
-            }
+            index.bounds.add(returned);
             self.update(&mut index, stored, (key, list))?;
             if limits.is_empty() {
                 *limits =
                     limits_of(&self.condition.operands_for(self.side, 1 - self.side, batch), batch.len());
             }
-            visits = Some(find(&mut index, list, (changes, enough), limits, self.decoded.skips_matched));
+            visits = Some(find(&mut index, list, (changes, wanted), limits));
         }
         self.bytes += index.bytes();
         self.indexes.insert(name, index);
         self.trim();
         Ok(visits)
+    }
+
+    /// The entries of a list that still name a row without a match.
+    fn unmatched(&self, stored: &mut Side, list: Cursor, entries: &[Entry]) -> Result<Vec<Entry>> {
+        let mut open = HashSet::new();
+        for block in BTreeSet::from_iter(entries.iter().map(|(_, [block, _])| *block)) {
+            stored.read(Place::Page(list.at(block)), |_, row| {
+                if !has_match(row) {
+                    open.extend([[block, WHOLE], [block, hash_of(&self.hasher, &row[COUNT_BYTES..])]]);
+                }
+            })?;
+        }
+        Ok(entries.iter().filter(|(_, target)| open.contains(target)).copied().collect())
     }
 
     fn allowance(&mut self, bytes: usize) -> usize {
@@ -302,25 +336,26 @@ fn add_spans(index: &mut Index, log: &[u8]) {
 }
 
 /// A row gets its changes in their order, which keeps its match count right.
-fn find(
-    index: &mut Index,
-    list: Place,
-    (changes, enough): (&[Change], usize),
-    limits: &[Limits],
-    is_thinned: bool,
-) -> Visits {
+fn find(index: &mut Index, list: Place, (changes, wanted): (&[Change], Wanted), limits: &[Limits]) -> Visits {
     let (mut pairs, mut found, mut done) = (Vec::<(Target, u32)>::new(), Vec::new(), 0);
-    // The first changes may match most rows, which the others then need not meet.
-    let found_max = if is_thinned { FOUND_MIN + index.bounds.entries() } else { usize::MAX };
+    let (mut taken, mut cut, mut counts) = (Vec::new(), Vec::new(), HashMap::<Target, usize>::new());
+    let enough =
+        if let Wanted::Few(enough) | Wanted::FewOfStored(enough) = wanted { enough } else { usize::MAX };
     // With more entries than this, comparing all rows is cheaper.
-    let (most, mut cut) = (index.blocks.len().max(index.rows / 8), Vec::new());
-    while pairs.len() < VISITS_MAX && done < changes.len() && index.found <= found_max {
+    let most = index.blocks.len().max(index.rows / 8);
+    while pairs.len() < VISITS_MAX && done < changes.len() {
         let mut has_more = false;
-        for row in changes[done].rows() {
-            let end = most.min(found.len().saturating_add(enough));
-            has_more |= index.bounds.find(limits[row as usize], &mut found, end).is_break();
+        for limits in changes[done].rows().map(|row| limits[row as usize]) {
+            if let Wanted::FewOfStored(_) = wanted {
+                index.bounds.take(limits, &mut taken, |target| {
+                    found.push(target);
+                    *counts.entry(target).and_modify(|count| *count += 1).or_insert(1) >= enough
+                });
+            } else {
+                let end = most.min(found.len().saturating_add(enough));
+                has_more |= index.bounds.find(limits, &mut found, end).is_break();
+            }
         }
-        index.found += found.len();
         if has_more && found.len() < most {
             cut.push(changes[done]);
         } else if has_more {
@@ -330,6 +365,15 @@ fn find(
         pairs.extend(found.drain(..).map(|target| (target, done as u32)));
         done += 1;
     }
+    let more = enough.saturating_mul(FOUND_GROWTH);
+    let again = match taken.is_empty() {
+        true => (Wanted::Few(more), cut),
+        false => (Wanted::Unmatched(more, taken), changes[..done].into()),
+    };
+    let next = [again, (wanted, changes[done..].into())]
+        .into_iter()
+        .filter(|(_, changes)| !changes.is_empty())
+        .collect();
     pairs.sort_unstable();
     pairs.dedup();
     let visit = |pairs: &[(Target, u32)]| {
@@ -344,5 +388,5 @@ fn find(
         (index.place(list, block), numbers.iter().map(|at| changes[*at as usize]).collect(), hashes)
     };
     let blocks = pairs.chunk_by(|one, next| one.0[0] == next.0[0]).map(visit).collect();
-    Visits { blocks, cut, rest: changes[done..].into() }
+    Visits { blocks, next }
 }

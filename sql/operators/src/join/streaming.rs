@@ -17,7 +17,7 @@ use super::interval::Interval;
 use super::meeting::{Meeting, Run};
 use super::pairs::{PADDING, Stored, part_rows};
 use super::partners::{Partners, has_match};
-use super::search::{SMALL_LOG_BYTES, Search, Visits};
+use super::search::{SMALL_LOG_BYTES, Search, Visits, Wanted};
 use super::set;
 use super::side::{Found, Place, Side};
 use super::spec::StreamingJoin;
@@ -32,9 +32,6 @@ use crate::stateful::{Spec, Stateful};
 const PRELOADED: usize = if cfg!(test) { 2 } else { 128 };
 /// Rows that need only one match meet so many partners first, and twice as many in each further chunk.
 const FIRST_CHUNK_ROWS: usize = 16;
-/// A search finds so many partners for them first, and so many times more in each further round.
-const FIRST_FOUND: usize = 2;
-const FOUND_GROWTH: usize = 4;
 
 /// Which rows some changes meet, from a place on.
 #[derive(Clone, PartialEq)]
@@ -42,10 +39,10 @@ enum Reach {
     All,
     /// With the hashes that a search has found.
     Block(Vec<u32>),
-    /// The blocks in which a search finds partners, up to so many for each row.
-    Searched(usize),
+    /// The blocks that a search finds.
+    Searched(Wanted),
     /// The same, once the blocks of the last search of their key are joined.
-    SearchedAgain(usize),
+    SearchedAgain(Wanted),
 }
 
 /// A part of a batch that is being joined.
@@ -248,8 +245,8 @@ impl Joining {
         let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);
         // For each slot, its candidates, and its positions in `later` if it has more.
         let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
-        let enough = if spec.needs_one_match(side) { FIRST_FOUND } else { usize::MAX };
-        let reach = if self.searches[1 - side].is_some() { Reach::Searched(enough) } else { Reach::All };
+        let wanted = spec.semi.map_or(Wanted::All, |_| Wanted::of_semi_join(side));
+        let reach = if self.searches[1 - side].is_some() { Reach::Searched(wanted) } else { Reach::All };
         let mut nearby = self.interval.as_ref().map_or(Ok(None), |interval| interval.nearby(side, &batch))?;
         for (slot, Found { mut at_hand, pages }) in probed.into_iter().filter(|(_, found)| !found.is_empty())
         {
@@ -329,15 +326,14 @@ impl Joining {
                 }
             }
             let (key, batch) = (own.keys().get(slot).1, (&part.meeting.batch, &mut part.limits));
-            if let Reach::Searched(enough) | Reach::SearchedAgain(enough) = reach
+            if let Reach::Searched(wanted) | Reach::SearchedAgain(wanted) = &mut reach
                 && let Some(search) = &mut self.searches[1 - part.meeting.side]
-                && let Some(Visits { blocks, cut, rest }) =
-                    search.visits(other, (key, place), (&changes, enough), batch)?
+                && let wanted = std::mem::replace(wanted, Wanted::All)
+                && let Some(Visits { blocks, next }) =
+                    search.visits(other, (key, place), (&changes, wanted), batch)?
             {
-                for (changes, enough) in [(rest, enough), (cut, enough.saturating_mul(FOUND_GROWTH))] {
-                    if !changes.is_empty() {
-                        part.later.push_front((slot, place, Reach::SearchedAgain(enough), changes));
-                    }
+                for (wanted, changes) in next.into_iter().rev() {
+                    part.later.push_front((slot, place, Reach::SearchedAgain(wanted), changes));
                 }
                 for (block, changes, hashes) in blocks.into_iter().rev() {
                     part.later.push_front((slot, block, Reach::Block(hashes), changes));

@@ -17,7 +17,8 @@ use flott_types::{Type, ZoneId};
 
 use super::inequality::Inequality;
 use crate::exprs::{
-    ExprExt, columns, conjuncts, fixed_unit_ms, inequalities, is_constant, scale_of, widens, without_casts,
+    ExprExt, all_of, columns, conjuncts, fixed_unit_ms, inequalities, is_constant, is_safe, scale_of, widens,
+    without_casts,
 };
 use crate::logical::of_one_side;
 
@@ -92,16 +93,23 @@ pub fn bounds(
         },
         |both| both.map(Some),
     );
+    // A row that fails a condition of its own side has no operand, and so no partner.
+    let guard = |side: usize| {
+        let own = conjuncts(condition).into_iter().filter_map(|one| of_one_side(&one, left_width));
+        all_of(&Vec::from_iter(own.filter(|(of, one)| *of == side && is_safe(one)).map(|(_, one)| one)))
+    };
     let compiled = |one: &Implied, larger: usize| -> Result<Bound> {
-        let program = |operand: &Expr| {
-            let value = if matches!(one.adjustment, Adjustment::Slack(_)) && operand.ty.is_numeric() {
-                operand.clone().cast(&Type::Double)?
-            } else {
-                operand.clone()
-            };
+        let program = |side: usize| {
+            let mut value = one.operands[side].clone();
+            if matches!(one.adjustment, Adjustment::Slack(_)) && value.ty.is_numeric() {
+                value = value.cast(&Type::Double)?;
+            }
+            if let Some(guard) = guard(side) {
+                value = Expr::call("CASE", vec![guard, value.clone(), Expr::null(value.ty)])?;
+            }
             Ok::<_, flott_schema::Error>((Program::new(None, std::slice::from_ref(&value), zone)?, value.ty))
         };
-        let programs = [program(&one.operands[0])?, program(&one.operands[1])?];
+        let programs = [program(0)?, program(1)?];
         Ok(Bound {
             programs,
             is_reversed: one.larger != larger,

@@ -124,8 +124,10 @@ impl Ordered {
         Ordered { low, high, reach: Vec::new() }
     }
 
-    pub fn bounds(&self) -> impl Iterator<Item = [i128; 2]> {
-        self.low.iter().zip(&self.high[0]).map(|(low, high)| [*low, *high])
+    /// `None` if the row was removed.
+    pub fn bounds_at(&self, position: u32) -> Option<[i128; 2]> {
+        Some([self.low[position as usize], self.high[0][position as usize]])
+            .filter(|[_, high]| *high != NEVER)
     }
 
     pub fn bytes(&self) -> usize {

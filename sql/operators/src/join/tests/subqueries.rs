@@ -148,6 +148,18 @@ fn a_row_of_a_hot_key_meets_few_of_its_many_partners() {
 }
 
 #[test]
+fn a_waiting_row_meets_few_of_the_partners_that_come_together() {
+    let on = |left, right| left < right;
+    let (above, mut spec) = (Arc::new(Above(On(on), 0.into())), semi_join(on, &[]));
+    spec.shape.condition = Some(above.clone());
+    let mut driven = Driven::new(spec, BACKENDS[0], Ttl::default());
+    let rows = Vec::from_iter((0..2000).map(|at| format!("+I 1 0 {at}")));
+    driven.push(0, &rows);
+    assert_eq!(rows.chunks(100).map(|rows| driven.push(1, rows).len()).sum::<usize>(), 1999);
+    assert!(above.1.load(Ordering::Relaxed) < 20 * 2000, "{above:?}");
+}
+
+#[test]
 fn a_semi_join_of_inserts_neither_stores_nor_compares_a_row_after_its_match() {
     let (near, mut spec) = (Arc::new(Near(0.into(), Some(7))), join([true, false], [false; 2], None));
     spec.semi = Some(Semi::Matched);
