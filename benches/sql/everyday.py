@@ -18,6 +18,7 @@ DAY_JOIN = f"""SELECT a.k, b.n FROM {windows("TUMBLE", "'1' DAY")} a JOIN {windo
 PAIRS = "t0 a JOIN t1 b ON a.k = b.k"
 DAY = "b.ts >= a.ts - INTERVAL '1' DAY"
 NEAR = "b.n BETWEEN a.n AND a.n + 1"
+HIGHER = "MOD(b.n, 5) > MOD(a.n, 5) OR MOD(b.n, 5) = MOD(a.n, 5) AND b.ts > a.ts"
 UNMATCHED = "SELECT a.k FROM t0 a LEFT JOIN t1 b ON a.k = b.k {} WHERE b.k IS NULL"
 BETTER = "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 WHERE k = a.k AND n > a.n AND ts > a.ts)"
 TOTALS = "(SELECT MOD(k, 100) AS k, SUM(n) AS total FROM t0 GROUP BY MOD(k, 100))"
@@ -98,7 +99,7 @@ QUERIES = [
     ("`EXISTS` within the last day as a column, with a hot key", "hot", f"SELECT k, EXISTS (SELECT * {EARLIER} AND {DAY}) AS e FROM t0 a"),
     ("rows without a partner by a left join, with a hot key", "hot", UNMATCHED.format("")),
     ("the same within the last day", "hot", UNMATCHED.format(f"AND b.ts <= a.ts AND {DAY}")),
-    ("the same for a later row, with a tie-breaker", "hot", UNMATCHED.format("AND (b.ts > a.ts OR b.ts = a.ts AND b.n > a.n)")),
+    ("the same for a higher grade, or else a later row", "hot", UNMATCHED.format(f"AND ({HIGHER})")),
     ("a join within the last day on a band of numbers", "hot", f"SELECT a.k FROM {PAIRS} AND b.ts <= a.ts AND {DAY} AND {NEAR}"),
     (
         "an as-of join by `ROW_NUMBER()`, with a hot key",

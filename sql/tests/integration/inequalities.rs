@@ -58,7 +58,7 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
 
 pub const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 26] = [
+const CONDITIONS: [&str; 29] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -85,6 +85,9 @@ const CONDITIONS: [&str; 26] = [
     "a.id + b.id < 150 AND (a.x > b.x OR b.x = a.x AND a.id > b.id)",
     "a.m < b.m - 90 OR a.m <= b.m - 90 AND a.k = 1 OR a.x > 48 AND b.x > 48 AND a.x < b.x",
     "a.x > 20 AND b.y < 9 AND ABS(a.x - b.x) < 30 AND a.s LIKE LEFT(b.s, 3) || '%'",
+    "a.id + b.id < 150 AND (a.k < b.k OR a.k = b.k AND a.x >= b.x)",
+    "a.id + b.id < 150 AND (a.k > b.k OR a.k >= b.k AND a.s > b.s) AND a.y > b.y",
+    "a.id + b.id < 150 AND (a.d < b.d OR b.d = a.d AND 100 / (a.y + 99) > b.k)",
 ];
 
 /// The same condition, in which no inequality can be found.

@@ -25,7 +25,7 @@ mod tests;
 mod view;
 mod window;
 
-pub use crate::batch::join::ordered::{reversed, successors};
+pub use crate::batch::join::ordered::{reversed, successors, with_ties};
 pub use clocked::ClockedJoin;
 pub use deferred::Deferral;
 pub use dynamic_filter::DynamicFilter;

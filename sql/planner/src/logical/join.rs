@@ -94,7 +94,6 @@ fn may_hide_key(condition: &Expr) -> bool {
         }
     }
     match condition.as_call() {
-        _ if columns([condition]).len() < 2 => false,
         Some(("OR", branches)) => branches.iter().all(has_key),
         call => matches!(call, Some(("CASE" | "=" | "ARRAY_CONTAINS", _))),
     }
@@ -148,11 +147,11 @@ impl Joining {
     }
 
     /// Whether a semi join of streams gives the same rows as a join, and no rule has a better plan.
-    pub fn suits_semi_join(&self) -> bool {
+    pub fn suits_semi_join(&self, left_width: usize) -> bool {
         let mut all = self.keys.iter().flat_map(|key| &key.sides).chain(&self.rest);
         !matches!(self.method, Method::Lookup | Method::Window(..))
             && all.all(|one| one.is_deterministic() && !has_parameter(one) && !may_fail_in_passing(one))
-            && !self.rest.iter().any(|one| may_hide_key(one))
+            && !self.rest.iter().any(|one| of_one_side(one, left_width).is_none() && may_hide_key(one))
     }
 }
 

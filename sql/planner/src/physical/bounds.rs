@@ -12,7 +12,7 @@ use arrow_buffer::ScalarBuffer;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
 use flott_schema::Result;
-use flott_table::join::{reversed, successors};
+use flott_table::join::{reversed, successors, with_ties};
 use flott_types::{Type, ZoneId};
 
 use super::inequality::Inequality;
@@ -45,6 +45,44 @@ struct Implied {
     operands: [Expr; 2],
     larger: usize,
     adjustment: Adjustment,
+    /// It holds where the operands are equal.
+    tie_breaker: Option<Box<Implied>>,
+}
+
+impl Implied {
+    fn new(operands: [Expr; 2], larger: usize, adjustment: Adjustment) -> Self {
+        Implied { operands, larger, adjustment, tie_breaker: None }
+    }
+
+    fn of(Inequality { operands, is_left_greater, is_strict }: Inequality) -> Self {
+        Self::new(
+            operands,
+            usize::from(!is_left_greater),
+            if is_strict { Adjustment::Strict } else { Adjustment::None },
+        )
+    }
+
+    /// As a bound in which the side `larger` is. A row that fails the guard of its side has no operand, and so no partner.
+    fn compiled(&self, larger: usize, guards: &[Option<Expr>; 2], zone: ZoneId) -> Result<Bound> {
+        let program = |side: usize| {
+            let mut value = self.operands[side].clone();
+            if matches!(self.adjustment, Adjustment::Slack(_)) && value.ty.is_numeric() {
+                value = value.cast(&Type::Double)?;
+            }
+            if let Some(guard) = &guards[side] {
+                value = Expr::call("CASE", vec![guard.clone(), value.clone(), Expr::null(value.ty)])?;
+            }
+            Ok::<_, flott_schema::Error>((Program::new(None, std::slice::from_ref(&value), zone)?, value.ty))
+        };
+        let tie_breaker = self.tie_breaker.as_ref().map(|one| one.compiled(self.larger, &[None, None], zone));
+        Ok(Bound {
+            programs: [program(0)?, program(1)?],
+            is_reversed: self.larger != larger,
+            larger: self.larger,
+            adjustment: self.adjustment,
+            tie_breaker: tie_breaker.transpose()?.map(Box::new),
+        })
+    }
 }
 
 pub struct Bound {
@@ -54,6 +92,7 @@ pub struct Bound {
     is_reversed: bool,
     larger: usize,
     adjustment: Adjustment,
+    tie_breaker: Option<Box<Bound>>,
 }
 
 /// `left <= right` and `left >= right`. Two that make a band of the same columns are preferred. If all have one direction, the second is reversed.
@@ -67,10 +106,9 @@ pub fn bounds(
     let is_sliced = |one: &Expr| columns([one]).iter().any(|at| sliced.contains(at));
     let mut all = Vec::new();
     for one in conjuncts(condition).iter().filter(|one| one.is_deterministic() && !is_sliced(one)) {
-        let plain = |Inequality { operands, is_left_greater, is_strict }| Implied {
-            operands,
-            larger: usize::from(!is_left_greater),
-            adjustment: if is_strict { Adjustment::Strict } else { Adjustment::None },
+        let plain = |first: Inequality| Implied {
+            tie_breaker: first.tie_breaker(one, left_width).map(Implied::of).map(Box::new),
+            ..Implied::of(first)
         };
         all.extend(
             Inequality::implied_by(one, left_width).map(plain).chain(distances(one, left_width, zone)),
@@ -93,38 +131,23 @@ pub fn bounds(
         },
         |both| both.map(Some),
     );
-    // A row that fails a condition of its own side has no operand, and so no partner.
-    let guard = |side: usize| {
+    let guards = [0, 1].map(|side| {
         let own = conjuncts(condition).into_iter().filter_map(|one| of_one_side(&one, left_width));
         all_of(&Vec::from_iter(own.filter(|(of, one)| *of == side && is_safe(one)).map(|(_, one)| one)))
-    };
-    let compiled = |one: &Implied, larger: usize| -> Result<Bound> {
-        let program = |side: usize| {
-            let mut value = one.operands[side].clone();
-            if matches!(one.adjustment, Adjustment::Slack(_)) && value.ty.is_numeric() {
-                value = value.cast(&Type::Double)?;
-            }
-            if let Some(guard) = guard(side) {
-                value = Expr::call("CASE", vec![guard, value.clone(), Expr::null(value.ty)])?;
-            }
-            Ok::<_, flott_schema::Error>((Program::new(None, std::slice::from_ref(&value), zone)?, value.ty))
-        };
-        let programs = [program(0)?, program(1)?];
-        Ok(Bound {
-            programs,
-            is_reversed: one.larger != larger,
-            larger: one.larger,
-            adjustment: one.adjustment,
-        })
-    };
-    let [less, more] = [1, 0].map(|larger| chosen[1 - larger].map(|one| compiled(one, larger)).transpose());
+    });
+    let [less, more] =
+        [1, 0].map(|larger| chosen[1 - larger].map(|one| one.compiled(larger, &guards, zone)).transpose());
     Ok([less?, more?])
 }
 
 impl Bound {
     /// `None` if it fails for a row. The pairs then decide whether the query does.
     pub fn operand(&self, side: usize, rows: &ChangeBatch) -> Option<ArrayRef> {
-        self.adjusted(side, rows).map(|values| if self.is_reversed { reversed(&values) } else { values })
+        let mut values = self.adjusted(side, rows)?;
+        if let Some(ties) = &self.tie_breaker {
+            values = with_ties(values, ties.operand(side, rows), side == self.larger);
+        }
+        Some(if self.is_reversed { reversed(&values) } else { values })
     }
 
     fn adjusted(&self, side: usize, rows: &ChangeBatch) -> Option<ArrayRef> {
@@ -242,7 +265,7 @@ fn distances(condition: &Expr, left_width: usize, zone: ZoneId) -> Vec<Implied> 
     }
     let implied = |([small, large], slack): ([Expr; 2], f64)| {
         let (operands, larger) = opposed(&small, &large, left_width)?;
-        Some(Implied { operands, larger, adjustment: Adjustment::Slack(slack) })
+        Some(Implied::new(operands, larger, Adjustment::Slack(slack)))
     };
     limits.into_iter().filter_map(implied).collect()
 }
@@ -275,5 +298,5 @@ fn prefix(condition: &Expr, left_width: usize) -> Option<[Implied; 2]> {
     let (operands, side) =
         opposed(text, prefix, left_width).filter(|_| text.ty == Type::String && prefix.ty == text.ty)?;
     let adjustment = Adjustment::Prefix { side, is_pattern };
-    Some([0, 1].map(|larger| Implied { operands: operands.clone(), larger, adjustment }))
+    Some([0, 1].map(|larger| Implied::new(operands.clone(), larger, adjustment)))
 }

@@ -22,6 +22,17 @@ impl Inequality {
         Self::among(implied_inequalities(condition), condition, left_width)
     }
 
+    /// What an `OR` that implies this one asks of its ties, as the `c < d` in `a < b OR a = b AND c < d`.
+    pub fn tie_breaker(&self, condition: &Expr, left_width: usize) -> Option<Self> {
+        let ("OR", branches) = condition.as_call()? else { return None };
+        let is_same =
+            |one: &Self| one.operands == self.operands && one.is_left_greater == self.is_left_greater;
+        let has_ties =
+            |branch: &&Expr| !Self::implied_by(branch, left_width).any(|one| is_same(&one) && one.is_strict);
+        let [tied] = Vec::from_iter(branches.iter().filter(has_ties))[..] else { return None };
+        Self::implied_by(tied, left_width).find(|one| one.operands != self.operands)
+    }
+
     fn among(
         all: Vec<(&Expr, &Expr, bool)>,
         condition: &Expr,

@@ -77,7 +77,9 @@ impl Padded {
     }
 
     fn is_compared_with_inserts(&self, join: &Rel) -> bool {
-        self.is_compared && !join.inputs[self.side].updates && self.joining.suits_semi_join()
+        self.is_compared
+            && !join.inputs[self.side].updates
+            && self.joining.suits_semi_join(join.inputs[0].width())
     }
 }
 

@@ -70,6 +70,17 @@ pub fn reversed(column: &ArrayRef) -> ArrayRef {
     Arc::new(Decimal128Array::from_iter((0..column.len()).map(numbers(column)).map(|number| Some(-number?))))
 }
 
+/// One operand for an order with a tie-breaker, if `first` leaves room. A row without a tie-breaker gets the one that finds most.
+pub fn with_ties(first: ArrayRef, ties: Option<ArrayRef>, is_larger: bool) -> ArrayRef {
+    let Values::Integers(values) = Values::of(&first, true) else { return first };
+    let (ties, [least, most]) = (ties.as_ref().map(numbers), [i64::MIN, i64::MAX].map(i128::from));
+    let both = values.iter().enumerate().map(|(row, value)| {
+        let tie = ties.as_ref().and_then(|of| of(row)).unwrap_or(if is_larger { most } else { least });
+        (i128::from(*value) << 64) + (tie.clamp(least, most) - least)
+    });
+    Arc::new(Decimal128Array::new(both.collect(), first.logical_nulls()))
+}
+
 /// Both operands of a row, unless one is NULL. `open` stands for those that are missing.
 fn both(operands: &Operands, open: [i128; 2]) -> impl Fn(usize) -> Option<[i128; 2]> + use<> {
     let operands = operands.each_ref().map(|column| column.as_ref().map(numbers));

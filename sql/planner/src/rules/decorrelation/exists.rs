@@ -14,6 +14,7 @@ use super::outer::{Comparison, Lifted, Outer, Parameters, equal, is_outer_only, 
 use super::value::has_one_row;
 use crate::exprs::{ExprExt, implied_inequalities, intern, is_exact};
 use crate::logical::{Aggregate, JOINED_KEYS, Joining, Op, Rel, Semi, Test, has_parameter, of_one_side};
+use crate::settings::Revision;
 
 fn is_null(value: &Expr) -> Result<Expr> {
     Expr::call("IS NULL", vec![value.clone()])
@@ -189,7 +190,7 @@ impl Outer<'_> {
         !inputs[1].updates
             && !is_nested
             && (may_lack_keys || !joining.keys.is_empty())
-            && joining.suits_semi_join()
+            && joining.suits_semi_join(inputs[0].width())
     }
 
     /// A comparison otherwise needs the distinct outer values, which cannot expire.
@@ -203,6 +204,10 @@ impl Outer<'_> {
         let compared = Vec::from_iter(part.conditions.iter().filter(|one| self.is_residual(one)));
         if compared.is_empty() || !self.suits_streams(inputs, on) {
             return Ok(false);
+        }
+        if self.settings.revision < Revision::SEMI_JOINS {
+            let has_branches = |one: &&Expr| matches!(one.as_call(), Some(("OR", _)));
+            return Ok(self.settings.expires_subqueries() && !compared.iter().any(has_branches));
         }
         // Rows that share their outer values would each meet all partners, where those values meet them once. Few share a time.
         // With a time to live the price is state that grows, so numbers are not taken for few either.
