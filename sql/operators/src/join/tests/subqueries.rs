@@ -59,7 +59,7 @@ fn follow(
 
 /// Checks a semi join of values below a limit.
 fn follow_semi_join(seed: usize, spec: StreamingJoin, on: fn(i64, i64) -> bool, values: usize) {
-    let (semi, retracts) = ([Semi::Matched, Semi::Unmatched][seed % 2], [seed / 2 % 2 == 0, false]);
+    let (semi, retracts) = ([Semi::Matched, Semi::Unmatched][seed % 2], [seed % 4 < 2, false]);
     let new = |random: &mut Random| [skewed_key(random), random.below(2) as i64, random.below(values) as i64];
     follow(seed, StreamingJoin { semi: Some(semi), retracts, ..spec }, new, |live| kept_rows(live, on, semi));
 }
