@@ -33,6 +33,7 @@ fn a_left_join_that_asks_for_padded_rows_makes_no_pairs() {
         (swapped, "a.id < 300", SET),
         (UNMATCHED, "b.x > a.x AND b.id > a.id", ANTI),
         (UNMATCHED, TIE_BREAKER, ANTI),
+        (UNMATCHED, "a.x + 1 = b.y", ANTI),
         (swapped, "a.k <> b.k AND b.id < a.id", ANTI),
     ];
     check(&cases, &[&SMALL_BUDGET, &WITH_TTL]);

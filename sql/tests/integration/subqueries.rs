@@ -210,6 +210,7 @@ fn only_outer_values_that_may_be_few_look_for_their_partners_together() {
         ("b.n > a.n AND b.n / 2 < a.n", [1, 1]),
         ("b.n <> a.n AND b.ts > a.ts", [1, 1]),
         ("a.s LIKE CAST(b.n AS STRING) || '%'", [1, 1]),
+        ("b.n = a.n + 1 AND b.ts > a.ts", [2, 1]),
         ("ABS(b.n - a.n) < 5", [2, 1]),
         ("b.n <> a.n AND b.n / 2 < a.n", [2, 1]),
         ("POSITION(a.s IN CAST(b.n AS STRING)) > 0", [2, 2]),
@@ -238,10 +239,14 @@ fn a_left_join_that_asks_for_padded_rows_lets_both_sides_expire() {
 }
 
 #[test]
-fn a_random_condition_of_a_left_join_is_drawn_for_each_pair() {
-    let joins =
-        joins(&STREAMING, "SELECT a.n FROM a LEFT JOIN b ON a.k = b.k AND RAND() < 0.5 WHERE b.k IS NULL");
-    assert!(joins.len() == 1 && !joins[0].contains("distinct="), "{joins:?}");
+fn a_random_condition_of_a_left_join_is_drawn_once_for_each_pair() {
+    for bounds in ["TRUE", "b.ts BETWEEN a.ts AND a.ts + INTERVAL '1' HOUR"] {
+        let sql = format!(
+            "SELECT a.n FROM a LEFT JOIN b ON a.k = b.k AND {bounds} AND RAND() < 0.5 WHERE b.k IS NULL"
+        );
+        let joins = joins(&STREAMING, &sql).concat();
+        assert!(joins.contains("type=[left]") && !joins.contains("distinct="), "{joins}");
+    }
 }
 
 #[test]

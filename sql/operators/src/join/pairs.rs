@@ -36,6 +36,11 @@ pub trait Condition: std::fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether a pair that fails becomes a dead letter, and so must not be tested twice.
+    fn sends_letters(&self) -> bool {
+        false
+    }
+
     /// For rows of one side, its operands in two inequalities that the condition implies: `left <= right`, and
     /// `left >= right`. Either is missing if there is none, or if it cannot be computed for all rows.
     fn operands(&self, _side: usize, _rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {

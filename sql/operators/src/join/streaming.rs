@@ -245,7 +245,8 @@ impl Joining {
         let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);
         // For each slot, its candidates, and its positions in `later` if it has more.
         let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
-        let wanted = spec.semi.map_or(Wanted::All, |_| Wanted::of_semi_join(side));
+        let may_retest = !spec.shape.condition.as_ref().is_some_and(|on| on.sends_letters());
+        let wanted = if spec.semi.is_some() && may_retest { Wanted::of_semi_join(side) } else { Wanted::All };
         let reach = if self.searches[1 - side].is_some() { Reach::Searched(wanted) } else { Reach::All };
         let mut nearby = self.interval.as_ref().map_or(Ok(None), |interval| interval.nearby(side, &batch))?;
         for (slot, Found { mut at_hand, pages }) in probed.into_iter().filter(|(_, found)| !found.is_empty())

@@ -84,7 +84,7 @@ fn expiry(inputs: &[Rel], on: &[Expr], side: usize, is_time: fn(Role) -> bool) -
     bounds.min_by_key(|expiry| expiry.delay_ms)
 }
 
-/// Whether rules may find further keys in a condition. They do so only for the plain join.
+/// Whether rules may find further keys in a condition, which no search would. They do so only for the plain join.
 fn may_hide_key(condition: &Expr) -> bool {
     fn has_key(branch: &Expr) -> bool {
         match branch.as_call() {
@@ -95,7 +95,7 @@ fn may_hide_key(condition: &Expr) -> bool {
     }
     match condition.as_call() {
         Some(("OR", branches)) => branches.iter().all(has_key),
-        call => matches!(call, Some(("CASE" | "=" | "ARRAY_CONTAINS", _))),
+        call => matches!(call, Some(("CASE" | "ARRAY_CONTAINS", _))),
     }
 }
 

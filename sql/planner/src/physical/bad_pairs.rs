@@ -82,6 +82,10 @@ impl Condition for Blaming {
         self.strict.has_operands()
     }
 
+    fn sends_letters(&self) -> bool {
+        self.blame.sends_letters
+    }
+
     fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
         self.strict.operands(side, rows)
     }

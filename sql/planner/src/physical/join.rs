@@ -109,6 +109,7 @@ impl Lowering<'_> {
         }
         let is_anti_join = matches!((joining.method, outer), (Method::Interval(_), [true, false]))
             && self.settings.has_semi_joins()
+            && on.iter().all(Expr::is_deterministic)
             && filter.iter().any(|one| rel.passes_only_padded(one));
         self.stored_join(rel, (outer, on), joining, is_anti_join.then_some(Semi::Unmatched), needed)
     }

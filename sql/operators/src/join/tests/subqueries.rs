@@ -81,9 +81,9 @@ fn semi_join(on: fn(i64, i64) -> bool, descending: &[bool]) -> StreamingJoin {
     StreamingJoin { semi: Some(Semi::Matched), extremes, ..join([true, false], [false; 2], Some(on)) }
 }
 
-/// A condition that implies `left < right`, and counts the pairs.
+/// A condition that implies `left < right`, and counts the pairs. It may claim to send dead letters.
 #[derive(Debug)]
-struct Above(On, AtomicUsize);
+struct Above(On, AtomicUsize, bool);
 
 impl Condition for Above {
     fn reads(&self, column: usize) -> bool {
@@ -99,6 +99,10 @@ impl Condition for Above {
         true
     }
 
+    fn sends_letters(&self) -> bool {
+        self.2
+    }
+
     fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
         let values = rows.columns()[2].clone();
         [Some(if side == 0 { successors(values) } else { values }), None]
@@ -112,7 +116,7 @@ fn a_semi_join_has_each_left_row_with_a_partner_once() {
     for seed in 0..24 {
         follow_semi_join(seed, semi_join(is_near, &[]), is_near, 400);
         let near: (Arc<dyn Condition>, fn(i64, i64) -> bool) = (Arc::new(Near(0.into(), Some(7))), is_near);
-        for (condition, on) in [near, (Arc::new(Above(On(seldom), 0.into())), seldom)] {
+        for (condition, on) in [near, (Arc::new(Above(On(seldom), 0.into(), false)), seldom)] {
             let mut spec = semi_join(on, &[]);
             spec.shape.condition = Some(condition);
             follow_semi_join(seed, spec, on, 400);
@@ -136,7 +140,7 @@ fn a_row_of_a_hot_key_meets_few_of_its_many_partners() {
         // Values that rise, fall, jump, and repeat.
         for (step, values) in [(1, 2000), (1999, 2000), (7919, 2000), (1, 3)] {
             let on = |left, right| left < right;
-            let (above, mut spec) = (Arc::new(Above(On(on), 0.into())), semi_join(on, descending));
+            let (above, mut spec) = (Arc::new(Above(On(on), 0.into(), false)), semi_join(on, descending));
             (spec.retracts[0], spec.shape.condition) = (retracts, Some(above.clone() as _));
             let mut driven = Driven::new(spec, BACKENDS[0], Ttl([900; 2]));
             let rows = Vec::from_iter((0..2000).map(|at| format!("+I 1 {at} {}", at * step % values)));
@@ -150,13 +154,26 @@ fn a_row_of_a_hot_key_meets_few_of_its_many_partners() {
 #[test]
 fn a_waiting_row_meets_few_of_the_partners_that_come_together() {
     let on = |left, right| left < right;
-    let (above, mut spec) = (Arc::new(Above(On(on), 0.into())), semi_join(on, &[]));
+    let (above, mut spec) = (Arc::new(Above(On(on), 0.into(), false)), semi_join(on, &[]));
     spec.shape.condition = Some(above.clone());
     let mut driven = Driven::new(spec, BACKENDS[0], Ttl::default());
     let rows = Vec::from_iter((0..2000).map(|at| format!("+I 1 0 {at}")));
     driven.push(0, &rows);
     assert_eq!(rows.chunks(100).map(|rows| driven.push(1, rows).len()).sum::<usize>(), 1999);
     assert!(above.1.load(Ordering::Relaxed) < 20 * 2000, "{above:?}");
+}
+
+#[test]
+fn a_pair_that_may_become_a_dead_letter_is_tested_once() {
+    for first in 0..2 {
+        let (above, mut spec) = (Arc::new(Above(On(|_, _| false), 0.into(), true)), semi_join(is_near, &[]));
+        spec.shape.condition = Some(above.clone());
+        let mut driven = Driven::new(spec, BACKENDS[0], Ttl([900; 2]));
+        for side in [first, 1 - first] {
+            driven.push(side, &Vec::from_iter((0..50).map(|at| format!("+I 1 {at} {side}"))));
+        }
+        assert_eq!(above.1.load(Ordering::Relaxed), 50 * 50);
+    }
 }
 
 #[test]
@@ -236,7 +253,7 @@ fn a_semi_join_retracts_what_it_emitted_although_the_partner_has_expired() {
 
 /// The left rows that have no right one up to so much later.
 fn interval_anti_join(on: fn(i64, i64) -> bool, delay_ms: i64) -> (StreamingJoin, Arc<Above>) {
-    let (above, mut spec) = (Arc::new(Above(On(on), 0.into())), semi_join(on, &[]));
+    let (above, mut spec) = (Arc::new(Above(On(on), 0.into(), false)), semi_join(on, &[]));
     spec.expiry = Some([delay_ms, 0].map(|delay_ms| Expiry { time: 2, delay_ms, is_only_time: true }));
     (spec.semi, spec.shape.condition) = (Some(Semi::Unmatched), Some(above.clone() as _));
     (spec, above)

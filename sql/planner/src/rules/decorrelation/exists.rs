@@ -206,8 +206,8 @@ impl Outer<'_> {
             return Ok(false);
         }
         if self.settings.revision < Revision::SEMI_JOINS {
-            let has_branches = |one: &&Expr| matches!(one.as_call(), Some(("OR", _)));
-            return Ok(self.settings.expires_subqueries() && !compared.iter().any(has_branches));
+            let was_excluded = |one: &&Expr| matches!(one.as_call(), Some(("OR" | "=", _)));
+            return Ok(self.settings.expires_subqueries() && !compared.iter().any(was_excluded));
         }
         // Rows that share their outer values would each meet all partners, where those values meet them once. Few share a time.
         // With a time to live the price is state that grows, so numbers are not taken for few either.
