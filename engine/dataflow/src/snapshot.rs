@@ -118,13 +118,6 @@ impl ScanRange {
         ScanRange { key_groups, from, below: Some(below) }
     }
 
-    /// Whether it is a range of [`Self::of_parts`].
-    #[doc(hidden)]
-    pub fn is_of_parts(&self) -> bool {
-        let key = self.from.strip_suffix(&[0; Self::PART_BYTES]);
-        key.is_some_and(|key| *self == Self::of_parts(self.key_groups.start as u16, key))
-    }
-
     /// Whether `key` is below the upper bound.
     pub fn is_below(&self, key: &[u8]) -> bool {
         self.below.as_ref().is_none_or(|below| key < &below[..])
@@ -211,6 +204,20 @@ pub trait StateBackend {
         _row: ScannedRow<'_>,
     ) -> Result<Option<ScanPlace>> {
         Ok(None)
+    }
+
+    /// Visits the [parts](ScanRange::of_parts) of each key in order, with the key's index. Sorted keys are faster.
+    #[doc(hidden)]
+    fn fetch_parts(
+        &self,
+        table: TableId,
+        keys: &[WantedKey<'_>],
+        found: &mut dyn FnMut(usize, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        keys.iter().enumerate().try_for_each(|(at, (group, key))| {
+            let part = &mut |_, _: &[u8], part: &[u8]| found(at, part).map(ControlFlow::Continue);
+            self.scan(table, &ScanRange::of_parts(*group, key), None, part).map(drop)
+        })
     }
 
     /// Writes rows at any time, so that the table may evict them. They can be fetched when this

@@ -191,6 +191,17 @@ impl Keyed {
         store.scan(&waiting, table, range, after, row)
     }
 
+    /// Visits the parts of each key in order, including buffered ones.
+    pub(crate) fn fetch_parts(
+        &self,
+        table: u16,
+        keys: &[WantedKey<'_>],
+        found: &mut dyn FnMut(usize, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let Kept::Rocks(store) = &self.store else { return Err(forgets_nothing()) };
+        store.get_parts(&self.pipeline.waiting()?, table, keys, found)
+    }
+
     /// Writes rows that their table evicts.
     pub(crate) fn write(&self, table: u16, rows: Box<dyn FrozenRows>) -> Result<()> {
         match &self.store {

@@ -442,6 +442,15 @@ impl StateBackend for OperatorState {
         self.keyed()?.scan(table.0, range, after, row).at(|| self.place())
     }
 
+    fn fetch_parts(
+        &self,
+        table: TableId,
+        keys: &[WantedKey<'_>],
+        found: &mut dyn FnMut(usize, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        self.keyed()?.fetch_parts(table.0, keys, found).at(|| self.place())
+    }
+
     fn write(&self, table: TableId, rows: Box<dyn FrozenRows>) -> Result<()> {
         let (keyed, current) = (self.keyed()?, self.shared.current.borrow());
         let layer = current.as_ref().filter(|current| !current.is_abandoned && self.can_fetch());

@@ -7,20 +7,19 @@ use std::sync::Arc;
 use flott_dataflow::snapshot::{ScanPlace, ScanRange, ScannedRow};
 use flott_schema::Result;
 
-use crate::rocks::Database;
+use crate::rocks::TableRows;
 use crate::rows::Run;
 
 /// Visits the rows of a range after a position until `row` stops the scan, then returns the position to
 /// resume after. `waiting` holds the runs that may not be in the database yet, newest first.
 pub(crate) fn scan(
-    database: &Database,
+    stored: &mut TableRows<'_>,
     waiting: &[Arc<Run>],
     table: u16,
     range: &ScanRange,
     after: Option<&ScanPlace>,
     row: ScannedRow<'_>,
 ) -> Result<Option<ScanPlace>> {
-    let mut stored = database.rows_of(table, range);
     // The current position in each run.
     let mut places: Vec<usize> = Vec::with_capacity(waiting.len());
     let begin = after.map_or(range.key_groups.start, |place| u32::from(place.key_group));

@@ -215,12 +215,18 @@ impl Database {
     pub(crate) fn rows_of(&self, table: u16, range: &ScanRange) -> TableRows<'_> {
         // Without a bound, the step past the last row would skip all tombstones up to the next live row.
         let (mut options, last) =
-            (Tuning::page(range), head(range.key_groups.end.saturating_sub(1) as u16, table));
+            (Tuning::page(), head(range.key_groups.end.saturating_sub(1) as u16, table));
         options.set_iterate_upper_bound(match &range.below {
             Some(below) => [&last, &below[..]].concat(),
             None => (u32::from_be_bytes(last) + 1).to_be_bytes().to_vec(),
         });
         let iterator = self.database.raw_iterator_opt(options);
+        TableRows { database: self, iterator, table, sought: Vec::new() }
+    }
+
+    /// A cursor over the parts of one key after another. It skips files by their filters.
+    pub(crate) fn parts_of(&self, table: u16) -> TableRows<'_> {
+        let iterator = self.database.raw_iterator_opt(Tuning::parts());
         TableRows { database: self, iterator, table, sought: Vec::new() }
     }
 
@@ -355,14 +361,15 @@ impl TableRows<'_> {
         self.sought.extend_from_slice(&head(key_group, self.table));
         self.sought.extend_from_slice(key);
         // If the key groups in between are empty, the iterator is already there or at the end.
-        let is_there = match self.iterator.key() {
-            Some(at) => at >= &self.sought[..],
-            None => !is_first,
-        };
-        if !is_there {
+        if is_first || self.iterator.key().is_some_and(|at| at < &self.sought[..]) {
             self.iterator.seek(&self.sought);
         }
         self.check()
+    }
+
+    /// Lets the next seek go anywhere.
+    pub(crate) fn restart(&mut self) {
+        self.sought.clear();
     }
 
     /// The current row (key, value), if it is in this key group and table.

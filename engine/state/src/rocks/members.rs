@@ -3,6 +3,7 @@
 //! Their key groups are disjoint, so each row is in one database. Each is a separate keyed state in
 //! snapshots.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use flott_dataflow::snapshot::{ScanPlace, ScanRange, ScannedRow, WantedKey};
@@ -129,12 +130,38 @@ impl Members {
             let after = after.filter(|place| is_of(key_groups, place.key_group));
             let range = ScanRange { key_groups, ..range.clone() };
             store.record(Usage::Seeks((key_groups.end - key_groups.start).into()));
-            let stopped = scan(&store.database, waiting, table, &range, after, &mut *row);
+            let stopped =
+                scan(&mut store.database.rows_of(table, &range), waiting, table, &range, after, &mut *row);
             if let Some(place) = stopped.map_err(|error| store.explain(error))? {
                 return Ok(Some(place));
             }
         }
         Ok(None)
+    }
+
+    /// Visits the parts of each key, merged with `waiting`. The keys share an iterator, since opening one costs more than a seek.
+    pub(crate) fn get_parts(
+        &self,
+        waiting: &[Arc<Run>],
+        table: u16,
+        keys: &[WantedKey<'_>],
+        found: &mut dyn FnMut(usize, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        for store in &self.stores {
+            let (mut stored, mut count) = (None, 0);
+            for (at, (group, key)) in
+                keys.iter().enumerate().filter(|(_, key)| is_of(store.place().key_groups, key.0))
+            {
+                let stored = stored.get_or_insert_with(|| store.database.parts_of(table));
+                let part = &mut |_, _: &[u8], part: &[u8]| found(at, part).map(ControlFlow::Continue);
+                stored.restart();
+                scan(stored, waiting, table, &ScanRange::of_parts(*group, key), None, part)
+                    .map_err(|error| store.explain(error))?;
+                count += 1;
+            }
+            store.record(Usage::Seeks(count));
+        }
+        Ok(())
     }
 
     /// Sets a table's TTL, measured from the timestamp that ends each row.

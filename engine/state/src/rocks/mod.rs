@@ -24,7 +24,7 @@ mod tuning;
 mod uploads;
 mod writing;
 
-pub(crate) use database::Database;
+pub(crate) use database::{Database, TableRows};
 #[cfg(test)]
 pub(crate) use deferral::Urgency;
 pub(crate) use members::Members;

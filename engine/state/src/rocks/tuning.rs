@@ -220,11 +220,21 @@ impl Tuning {
     }
 
     /// Options for short ordered scans.
-    pub(crate) fn page(range: &ScanRange) -> ReadOptions {
-        let (mut options, uses_filters) = (ReadOptions::default(), range.is_of_parts());
-        options.set_total_order_seek(!uses_filters);
-        options.fill_cache(uses_filters);
+    pub(crate) fn page() -> ReadOptions {
+        let mut options = ReadOptions::default();
+        options.set_total_order_seek(true);
+        options.fill_cache(false);
         options.set_verify_checksums(true);
+        options
+    }
+
+    /// Options for the parts of keys. Each seek ends with its prefix.
+    pub(crate) fn parts() -> ReadOptions {
+        let mut options = ReadOptions::default();
+        options.set_prefix_same_as_start(true);
+        options.set_verify_checksums(true);
+        // It serves scans, and keeps a seek from reusing the last block.
+        options.set_auto_readahead_size(false);
         options
     }
 

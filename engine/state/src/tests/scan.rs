@@ -155,7 +155,7 @@ fn the_range_of_a_prefix_holds_what_begins_with_it() {
 fn the_parts_of_a_value_are_found_without_reading_other_files() {
     use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
-    use crate::rocks::{Database, Tuning};
+    use crate::rocks::{Database, TableRows, Tuning};
 
     const KEYS: u32 = 40_000;
     const FILES: u32 = 10;
@@ -176,28 +176,34 @@ fn the_parts_of_a_value_are_found_without_reading_other_files() {
             })
             .unwrap();
     }
-    let count = |range: ScanRange| {
+    let count = |stored: &mut TableRows, range: ScanRange| {
         let mut rows = 0;
-        crate::scan::scan(&database, &[], 0, &range, None, &mut |_, _, _| {
+        stored.restart();
+        crate::scan::scan(stored, &[], 0, &range, None, &mut |_, _, _| {
             rows += 1;
             Ok(ControlFlow::Continue(()))
         })
         .unwrap();
         rows
     };
+    // One cursor finds them in any order, and also after keys that are missing.
+    let find_all = || {
+        let mut stored = database.parts_of(0);
+        for key in (0..KEYS + 10).chain((0..KEYS).rev().step_by(7)) {
+            let found = count(&mut stored, ScanRange::of_parts(0, &(2 * key).to_be_bytes()));
+            assert_eq!(found, if key < KEYS { 2 } else { 0 }, "{key}");
+        }
+    };
     set_perf_stats(PerfStatsLevel::EnableCount);
-    (0..KEYS).for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &(2 * key).to_be_bytes())), 2, "{key}"));
+    find_all();
     assert!(PerfContext::default().metric(PerfMetric::BloomSstMissCount) > u64::from(KEYS * (FILES - 3)));
     // Other scans must not consult the filters.
-    assert_eq!(
-        count(ScanRange { from: vec![0; 12], ..ScanRange::all(KeyGroupRange { start: 0, end: 1 }) }),
-        3 * KEYS
-    );
+    let all = ScanRange { from: vec![0; 12], ..ScanRange::all(KeyGroupRange { start: 0, end: 1 }) };
+    assert_eq!(count(&mut database.rows_of(0, &all), all), 3 * KEYS);
     // As after a rescale, and with the files merged.
     database.keep(KeyGroupRange { start: 0, end: 1 }).unwrap();
     for _ in 0..2 {
-        (0..KEYS)
-            .for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &(2 * key).to_be_bytes())), 2, "{key}"));
+        find_all();
         database.compact();
     }
 }

@@ -1,8 +1,6 @@
 //! Completes the entries of a table from the backend.
 
-use std::ops::ControlFlow;
-
-use flott_dataflow::snapshot::{ScanRange, StateBackend, TableId};
+use flott_dataflow::snapshot::{StateBackend, TableId};
 use flott_dataflow::state::paging::Lookups;
 use flott_schema::Result;
 
@@ -23,8 +21,10 @@ impl RecordTable {
         // In the backend's order, keys that share a block read it once.
         let entry = |slot: &Slot| &self.entries[slot.entry as usize];
         missing.sort_unstable_by_key(|slot| (entry(slot).group, entry(slot).key()));
-        if self.writer.is_log || missing.is_empty() {
-            return missing.into_iter().try_for_each(|slot| self.fetch_parts(&*state, table, slot));
+        if missing.is_empty() {
+            return Ok(());
+        } else if self.writer.is_log {
+            return self.fetch_parts(&*state, table, &missing);
         }
         let mut lookups = Lookups::default();
         for entry in missing.iter().map(entry) {
@@ -43,25 +43,25 @@ impl RecordTable {
         })
     }
 
-    /// Puts the stored parts of a log before those that are not written yet.
-    fn fetch_parts(&mut self, state: &dyn StateBackend, table: TableId, slot: Slot) -> Result<()> {
-        let (at, entry) = (slot.entry as usize, &mut self.entries[slot.entry as usize]);
-        let mut all = Vec::new();
-        state
-            .scan(table, &ScanRange::of_parts(entry.group, entry.key()), None, &mut |_, _, part| {
-                all.extend_from_slice(live(&mut self.stamps, at, part)?);
-                Ok(if all.len() > VALUE_BYTES_MAX {
-                    ControlFlow::Break(())
-                } else {
-                    ControlFlow::Continue(())
-                })
-            })?
-            .map_or(Ok(()), |_| Err(too_large()))?;
-        let written = std::mem::replace(&mut entry.stored, all.len() as u32) as usize;
-        all.extend_from_slice(
-            &self.values.get(slot.open as usize).map_or(entry.value(), Vec::as_slice)[written..],
-        );
-        self.complete(slot, &all);
+    /// Puts the stored parts of each log before those that are not written yet.
+    fn fetch_parts(&mut self, state: &dyn StateBackend, table: TableId, missing: &[Slot]) -> Result<()> {
+        let keys = missing
+            .iter()
+            .map(|slot| &self.entries[slot.entry as usize])
+            .map(|entry| (entry.group, entry.key()));
+        let mut logs = vec![Vec::new(); missing.len()];
+        state.fetch_parts(table, &Vec::from_iter(keys), &mut |at, part| {
+            logs[at].extend_from_slice(live(&mut self.stamps, missing[at].entry as usize, part)?);
+            if logs[at].len() > VALUE_BYTES_MAX { Err(too_large()) } else { Ok(()) }
+        })?;
+        for (slot, mut all) in missing.iter().zip(logs) {
+            let entry = &mut self.entries[slot.entry as usize];
+            let written = std::mem::replace(&mut entry.stored, all.len() as u32) as usize;
+            all.extend_from_slice(
+                &self.values.get(slot.open as usize).map_or(entry.value(), Vec::as_slice)[written..],
+            );
+            self.complete(*slot, &all);
+        }
         Ok(())
     }
 
