@@ -180,6 +180,33 @@ fn the_keys_of_a_subquery_last_if_no_row_can_renew_them_or_a_hint_says_so() {
 }
 
 #[test]
+fn the_pairs_in_a_subquery_expire_with_the_first_of_their_rows() {
+    let hinted =
+        |hints: &str| format!("/*+ STATE_TTL({hints}) */ b.k, b.n + c.n AS n FROM b JOIN c ON b.k = c.k");
+    let with_distinct = |other: &str| {
+        format!("d.k, d.n + c.n AS n FROM (SELECT DISTINCT k, n FROM b) d JOIN {other} c ON d.k = c.k")
+    };
+    for (rows, wanted) in [
+        (hinted("'b' = '1 s'"), "5 s"),
+        (hinted("'b' = '0 s'"), "5 s"),
+        (hinted("'b' = '1 s', 'c' = '0 s'"), "5 s"),
+        (with_distinct("c"), "5 s"),
+        (hinted("'b' = '1 d', 'c' = '0 s'"), "5 s and UNBOUNDED"),
+        (with_distinct("(SELECT DISTINCT k, n FROM c)"), "5 s and UNBOUNDED"),
+    ] {
+        let exists =
+            |test: &str| format!("EXISTS (SELECT * FROM (SELECT {rows}) x WHERE x.k = a.k AND {test})");
+        let (filter, tie_breaker) = (exists("x.n > a.n"), exists("(x.n > a.n OR x.n = a.n AND x.k > a.n)"));
+        for test in [&filter, &tie_breaker] {
+            assert_eq!(lifetimes(&format!("SELECT n FROM a WHERE {test}")).unwrap()[0], wanted, "{test}");
+        }
+        // The semi join is below the join with the outer rows. Its left rows are their distinct values, which stay.
+        let found = lifetimes(&format!("SELECT n, {filter} FROM a")).unwrap();
+        assert_eq!(found[1], if wanted == "5 s" { "UNBOUNDED and 5 s" } else { "UNBOUNDED" }, "{filter}");
+    }
+}
+
+#[test]
 fn a_semi_join_finds_a_partner_by_each_comparison() {
     let table = "CREATE VIEW t AS SELECT id, MOD(id, 9) AS k, NULLIF(MOD(id * id, 13), 3) AS n FROM ids;";
     let setup = "CREATE TABLE ids (id INT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence',

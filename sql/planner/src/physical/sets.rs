@@ -76,13 +76,29 @@ fn must_last(subquery: &Node, outer: &Node) -> bool {
     subquery.is_bounded && !(outer.is_bounded && reads_table) || has_node(subquery, hides_renewals)
 }
 
+/// Whether its rows are pairs of a join that end with a row of the usual time to live, however long the other row lasts.
+fn has_expiring_pairs(node: &Node, settings: &PlannerSettings) -> bool {
+    let spec = match &node.step {
+        Step::Calc { .. } => return has_expiring_pairs(&node.inputs[0], settings),
+        Step::Stateful { spec: Operator::Join { spec, .. }, .. } => spec,
+        _ => return false,
+    };
+    node.inputs.iter().enumerate().any(|(side, input)| {
+        let is_kept = node.ttl[side].is_some_and(|ms| ms == 0 || ms as u128 > settings.state_ttl.as_millis());
+        let expires =
+            !input.is_bounded && !has_node(input, hides_renewals) || has_expiring_pairs(input, settings);
+        expires && !(is_kept || spec.shape.outer[1 - side] || spec.set == Some(side))
+    })
+}
+
 pub(super) fn rewrite(mut node: Node, settings: &PlannerSettings) -> Node {
     let Step::Stateful { spec: Operator::Join { spec, .. }, keys, .. } = &mut node.step else { return node };
     if !(settings.expires_subqueries() || settings.has_semi_joins()) || spec.expiry.is_some() {
         return node;
     }
     if spec.semi.is_some() {
-        node.ttl[1] = must_last(&node.inputs[1], &node.inputs[0]).then_some(0);
+        let (outer, rows) = (&node.inputs[0], &node.inputs[1]);
+        node.ttl[1] = (must_last(rows, outer) && !has_expiring_pairs(rows, settings)).then_some(0);
         return node;
     }
     let keys = Vec::from_iter(0..*keys);
