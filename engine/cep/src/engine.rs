@@ -6,10 +6,19 @@
 mod automaton;
 mod check;
 mod compile;
+mod crowd;
 mod host;
+mod parked;
+mod partial;
 mod queue;
 mod run;
 
 pub use automaton::Automaton;
+#[doc(hidden)]
+pub use automaton::Verdict;
+#[doc(hidden)]
+pub use host::Parking;
 pub use host::{Excess, Host, Limits};
+#[doc(hidden)]
+pub use parked::{Node, Term, Terms};
 pub use run::{Run, Scratch};

@@ -3,9 +3,11 @@
 //! Rows wait in a sorter until their time. The rows of a match are contiguous, so all partial matches of a key share one
 //! log of rows, and each holds only the positions at which its variables begin.
 
+mod bounds;
 mod fold;
 mod keys;
 mod log;
+mod loops;
 mod matching;
 mod operands;
 mod operator;

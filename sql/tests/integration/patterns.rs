@@ -43,6 +43,74 @@ fn patterns_give_the_answers_worked_out_by_hand() {
 }
 
 #[test]
+fn a_row_is_not_tested_against_partial_matches_that_it_cannot_move() {
+    let within = "WITHIN INTERVAL '1' MINUTE DEFINE";
+    let cases = [
+        ("C.i - A.i AS n PATTERN (A B*? C) DEFINE C AS C.i >= 2 * A.i".into(), "1500 | 1125750"),
+        ("COUNT(B.*) AS n PATTERN (A B+ C) DEFINE B AS B.i + A.i < 3000".into(), "1499 | 2247001"),
+        (
+            "C.i AS n PATTERN (A B*? C) DEFINE C AS CAST(C.i AS STRING) = CAST(A.i AS STRING) || '0'".into(),
+            "300 | 451500",
+        ),
+        // One row tells nothing of any partial match.
+        (
+            "C.i AS n PATTERN (A B*? C) DEFINE C AS 1E0 / (C.i - 2000E0) - A.i * 1E0 = -0.999E0".into(),
+            "1 | 3000",
+        ),
+        // All others wait for the first row, and could each end at any later one.
+        (format!("C.i - A.i AS n PATTERN (A B*? C) {within} C AS C.i > A.i AND A.i > 1"), "2998 | 2998"),
+    ];
+    check_all("parked matches", &cases, |(clauses, wanted): &(String, &str)| {
+        in_each_way(clauses, &[&BATCH, &Way { batch_rows: 200, ..TINY_BUDGET }], &|way| {
+            same_rows(&[wanted.to_string()], &way.table(TABLES, &query(clauses))?[1..])
+        })
+    });
+}
+
+/// Prices that fall with a few jumps, so that many partial matches wait. Some are NULL, zero, NaN or infinite.
+const PRICES: &str = "
+    CREATE TABLE ids (i BIGINT, ts AS TO_TIMESTAMP_LTZ(i, 3), WATERMARK FOR ts AS ts - INTERVAL '1' SECOND
+    ) WITH ('connector' = 'datagen', 'rows-per-second' = '10000000',
+      'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '600');
+    CREATE VIEW prices AS SELECT *, CAST(x AS DECIMAL(9, 2)) AS m, 'p' || CAST(MOD(x * x, 997) AS STRING) AS s,
+      CASE MOD(i, 97) WHEN 3 THEN CAST('NaN' AS DOUBLE) WHEN 5 THEN CAST('-Infinity' AS DOUBLE) ELSE x / 4E0 END AS d
+    FROM (SELECT i, ts, CASE WHEN MOD(i, 41) <> 7 THEN 250 - i + MOD(i * i, 11) + MOD(i * 37, 211) * CAST(MOD(i, 43) = 0 AS INT) END AS x
+      FROM ids);";
+
+#[test]
+fn parked_partial_matches_end_as_if_each_were_tested() {
+    let patterns = [
+        ("A B*? C", "C AS C.x > A.x + 20"),
+        ("A B*? C", "C AS (C.d - A.d) / ABS(A.d) > 0.3 OR C.d * A.d < -4000"),
+        ("A B*? C", "C AS ABS(C.m - A.m * 0.5) < 0.6 AND NOT C.i < A.i + 70"),
+        ("A B+? C", "B AS (B.x > A.x + 90) IS NOT TRUE, C AS C.s = A.s AND C.i > A.i + 60"),
+        ("A B*? C D", "C AS C.x >= A.x + 9, D AS D.x < C.x - 60 OR A.x IS NULL"),
+        ("A B*? C D*? E", "C AS C.x > A.x + 30, E AS E.x < C.x - 250 AND E.i > A.i + 99"),
+        ("A B+ C", "B AS B.d <> A.d + 20 AND COALESCE(B.x, LAST(B.x, 1), A.x) < COALESCE(A.x, 999) + 60"),
+        (
+            "A B+ C",
+            "B AS CASE WHEN B.x IS NULL THEN TRUE ELSE B.x - PREV(B.x) < FIRST(B.i, 2) + 40 END IS NOT FALSE",
+        ),
+        ("A{2} B+ C", "B AS MOD(B.i, A.i + 150) > 0 AND B.i <= SUM(A.i) + 100"),
+    ];
+    let skips = ["TO NEXT ROW", "PAST LAST ROW", "TO LAST C"];
+    let cases = Vec::from_iter(patterns.iter().enumerate().flat_map(|(at, (pattern, define))| {
+        [(skips[0], "1"), (skips[1 + at % 2], "0.2")].map(|(skip, seconds)| {
+            format!(
+                "SELECT * FROM prices MATCH_RECOGNIZE (ORDER BY ts MEASURES A.i AS a, SUM(B.x) AS b, C.i AS c, LAST(i) AS z,
+                 MATCH_ROWTIME() AS t AFTER MATCH SKIP {skip} PATTERN ({pattern}) WITHIN INTERVAL '{seconds}' SECOND DEFINE {define})"
+            )
+        })
+    }));
+    check_all("parked matches", &cases, |query| {
+        // Without rules no condition is typed, so nothing is parked.
+        let wanted = Way { batch_rows: 600, ..NO_RULES }.table(PRICES, query)?;
+        assert!(wanted.len() > 1, "{query} proves nothing");
+        in_each_way(query, &[&STREAMING], &|way| same_rows(&wanted, &way.table(PRICES, query)?))
+    });
+}
+
+#[test]
 fn a_pattern_that_cannot_go_on_says_why() {
     let setup = format!("{TABLES} SET 'table.exec.pattern.max-rows' = '500';");
     for (clauses, wanted) in [
@@ -54,7 +122,17 @@ fn a_pattern_that_cannot_go_on_says_why() {
             "A.i AS n PATTERN (A B* C) DEFINE A AS A.i = 1",
             "more than 500 rows or partial matches; end them with WITHIN",
         ),
+        ("A.i AS n PATTERN (A B*? C) DEFINE C AS MOD(C.i, A.i) < 0", "holds more than 40 partial"),
         ("A.i AS n PATTERN (A B) DEFINE B AS B.i / (A.i - 7) > 0", "division by zero"),
+        ("A.i AS n PATTERN (A B*? C) DEFINE C AS 9 / (C.i - A.i - 300) > 9", "division by zero"),
+        (
+            "A.i AS n PATTERN (A B+ C) DEFINE B AS B.i >= A.i, C AS 9 / (C.i - A.i - 300) > 9",
+            "division by zero",
+        ),
+        (
+            "A.i AS n PATTERN (A B*? C+ D) DEFINE C AS MOD(C.i, 2) = 0 AND C.i > A.i, D AS D.i < 0",
+            "holds more than 40 partial",
+        ),
         ("COUNT(DISTINCT A.i) AS n PATTERN (A B) DEFINE B AS TRUE", "DISTINCT in an aggregate"),
     ] {
         let error = STREAMING.table(&setup, &query(clauses)).unwrap_err();

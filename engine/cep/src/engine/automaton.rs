@@ -1,5 +1,7 @@
 //! A compiled pattern: states, and edges that an event follows if it passes their guard.
 
+use std::collections::BTreeSet;
+
 use flott_schema::Result;
 use serde::Serialize;
 use smallvec::SmallVec;
@@ -29,6 +31,36 @@ impl Guard {
     pub fn unless(self, other: Option<&Guard>) -> Guard {
         other.map_or(Guard::Always, Guard::not).and(self)
     }
+
+    /// For many partial matches at once. It asks in the order in which each of them would.
+    fn verdict(&self, ask: &mut impl FnMut(usize) -> Verdict) -> Verdict {
+        match self {
+            Guard::Always => Verdict::Is(true),
+            Guard::Is(condition) => ask(*condition),
+            Guard::Not(inner) => match inner.verdict(ask) {
+                Verdict::Is(passes) => Verdict::Is(!passes),
+                other => other,
+            },
+            Guard::Both(both) => match both[0].verdict(ask) {
+                Verdict::Is(true) => both[1].verdict(ask),
+                Verdict::Mixed => {
+                    Some(both[1].verdict(ask)).filter(|it| *it != Verdict::Is(true)).unwrap_or(Verdict::Mixed)
+                }
+                other => other,
+            },
+        }
+    }
+}
+
+/// What a condition gives for many partial matches.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Verdict {
+    /// The same for all.
+    Is(bool),
+    /// It may hold for some, and fails for none.
+    Mixed,
+    /// It may even fail.
+    Unknown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -127,6 +159,49 @@ impl Automaton {
     /// The names of the steps, by their numbers.
     pub fn names(&self) -> &[String] {
         &self.names
+    }
+
+    /// Each state in which a step can repeat, with that step and the conditions that decide whether a partial match stays.
+    #[doc(hidden)]
+    pub fn loops(&self) -> impl Iterator<Item = (usize, usize, BTreeSet<usize>)> {
+        self.states.iter().enumerate().filter_map(|(at, state)| {
+            let step = state.edges.iter().find_map(|edge| match edge.action {
+                Action::Take(step) if edge.target == at => Some(step),
+                _ => None,
+            })?;
+            let (mut conditions, mut reached, mut open) = (BTreeSet::new(), BTreeSet::new(), vec![at]);
+            while let Some(state) = open.pop() {
+                for Edge { action, guard, target } in &self.states[state].edges {
+                    guard.verdict(&mut |condition| {
+                        conditions.insert(condition);
+                        Verdict::Mixed
+                    });
+                    open.extend((*action == Action::Proceed && reached.insert(*target)).then_some(*target));
+                }
+            }
+            Some((at, step, conditions))
+        })
+    }
+
+    /// Whether it is certain that there is one move from a state with a loop: to repeat its step.
+    pub(super) fn repeats(&self, from: usize, ask: &mut impl FnMut(usize) -> Verdict) -> bool {
+        self.states[from].edges.iter().all(|edge| match edge.action {
+            Action::Take(_) if edge.target == from => edge.guard.verdict(ask) == Verdict::Is(true),
+            _ => self.is_closed(edge, ask),
+        })
+    }
+
+    fn is_closed(&self, edge: &Edge, ask: &mut impl FnMut(usize) -> Verdict) -> bool {
+        let State { kind, edges } = &self.states[edge.target];
+        match edge.guard.verdict(ask) {
+            Verdict::Is(false) => true,
+            Verdict::Unknown => false,
+            _ => {
+                edge.action == Action::Proceed
+                    && *kind == Kind::Normal
+                    && edges.iter().all(|next| self.is_closed(next, ask))
+            }
+        }
     }
 
     /// Replaces `moves` by those that an event allows from a state.

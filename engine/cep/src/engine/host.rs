@@ -1,6 +1,11 @@
 //! What the engine needs from its user, and the limits that it keeps.
 
+use std::cmp::Ordering;
+
 use flott_schema::{Error, Result};
+
+use super::automaton::Verdict;
+use super::parked::{Node, Terms};
 
 /// Stores the events of one key. Positions number them in their order.
 pub trait Host {
@@ -32,6 +37,27 @@ pub trait Host {
 
     /// The error for a key beyond a limit.
     fn refuse(&mut self, excess: Excess) -> Error;
+
+    /// Lets a run park partial matches. Each match must then discard the others of its start.
+    #[doc(hidden)]
+    fn parking(&self) -> Option<&dyn Parking<Self::Trail>> {
+        None
+    }
+}
+
+/// What a host knows of the trails that take event after event in one state.
+pub trait Parking<T> {
+    /// Orders the matches of one start by their last event, and then in any fixed way. The least is emitted.
+    fn rank(&self, one: &T, other: &T) -> Ordering;
+
+    /// The values that the conditions of a state read from this trail alone, if they stay the same while it loops there.
+    fn terms(&self, state: usize, trail: &T) -> Option<Terms>;
+
+    /// Whether the current event meets a condition, after the trails of a node.
+    fn verdict(&self, condition: usize, node: &Node) -> Verdict;
+
+    /// Appends the events before this position to the step that loops.
+    fn extend(&self, trail: &mut T, end: u64);
 }
 
 /// The limits of one key for one pattern. Beyond them the job fails.

@@ -2,8 +2,10 @@
 //!
 //! Partial matches in one state that no condition can tell apart have the same future. The earliest leads, and the
 //! others follow at no cost per event. They catch up when the leader matches, times out or is discarded.
+//!
+//! With a host that allows it, a run with many partial or waiting matches becomes a [`Crowd`] until it is empty again.
 
-use std::collections::VecDeque;
+use std::borrow::Cow;
 
 use derive_where::derive_where;
 use flott_schema::Result;
@@ -11,59 +13,21 @@ use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::automaton::{Automaton, Kind, Move, Skip};
+use super::crowd::Crowd;
 use super::host::{Excess, Host, Limits};
+use super::partial::{Attempt, Partial, UNSTARTED};
 use super::queue::{Queue, Started};
 
 /// Fewer partial matches are not worth merging.
 const MERGED_MIN: usize = 16;
 /// Merging and popping reorder a queue, which may change the choice among ambiguous matches. Short ones stay as in Flink.
 const REORDERED_MIN: usize = 256;
-/// The position of the partial match that has yet to begin.
-const UNSTARTED: u64 = u64::MAX;
-
-/// A partial or whole match.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Attempt<T> {
-    /// Of its first event.
-    position: u64,
-    time: i64,
-    trail: T,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Partial<T> {
-    state: usize,
-    leader: Attempt<T>,
-    /// By their start, each with the last position that its trail knows of.
-    followers: VecDeque<(Attempt<T>, u64)>,
-}
-
-impl<T> Started for Attempt<T> {
-    fn position(&self) -> u64 {
-        self.position
-    }
-}
-
-impl<T> Started for Partial<T> {
-    fn position(&self) -> u64 {
-        self.leader.position
-    }
-}
-
-impl<T: Default> Partial<T> {
-    fn unstarted(automaton: &Automaton) -> Self {
-        let leader = Attempt { position: UNSTARTED, time: i64::MAX, trail: T::default() };
-        Partial { state: automaton.start, leader, followers: VecDeque::new() }
-    }
-
-    /// Replaces the leader by the first follower, if there is one.
-    fn promote(&mut self, host: &mut impl Host<Trail = T>) -> bool {
-        let Some((mut next, since)) = self.followers.pop_front() else { return false };
-        host.catch_up(&mut next.trail, since, &self.leader.trail);
-        self.leader = next;
-        true
-    }
-}
+/// Fewer partial matches are not worth parking.
+const PARKED_MIN: usize = 64;
+/// Parking a partial match costs about as much as testing it so often.
+const PARKING_PERIOD: u64 = 16;
+/// Stored in place of `distinct`. A run that cannot park reads it as a large count.
+const CROWDED: usize = u32::MAX as usize;
 
 /// Buffers that all runs can share.
 #[derive_where(Default)]
@@ -82,18 +46,44 @@ pub struct Run<T> {
     waiting: Queue<Attempt<T>>,
     /// The fewest partial matches since they were last merged.
     distinct: usize,
+    #[serde(skip, default = "Option::default")]
+    crowd: Option<Box<Crowd<T>>>,
 }
 
 impl<T: Clone + Default> Run<T> {
     /// The position of the earliest event that any match holds; `None` if the run is as new.
     pub fn first_position(&self) -> Option<u64> {
-        Some(self.open.first_position().min(self.waiting.first_position()))
-            .filter(|first| *first != UNSTARTED)
+        Some(self.first_open().0.min(self.waiting.first_position())).filter(|first| *first != UNSTARTED)
+    }
+
+    /// The position and time at which the earliest partial match began.
+    #[inline]
+    fn first_open(&self) -> (u64, i64) {
+        let first = self.open.0.first().map_or((UNSTARTED, i64::MAX), |it| (it.position(), it.leader.time));
+        self.crowd.as_ref().map_or(first, |crowd| first.min(crowd.parked.first()))
     }
 
     /// The number of partial and waiting matches.
     pub fn size(&self) -> usize {
-        self.waiting.0.len() + self.open.0.iter().map(|partial| 1 + partial.followers.len()).sum::<usize>()
+        self.waiting.0.len() + self.parked() + self.open.0.iter().map(Partial::size).sum::<usize>()
+    }
+
+    /// The number of partial matches that are parked.
+    #[doc(hidden)]
+    pub fn parked(&self) -> usize {
+        self.crowd.as_ref().map_or(0, |crowd| crowd.parked.size())
+    }
+
+    /// What a host that parks must serialize. `extend` does as [`Parking::extend`](super::Parking::extend).
+    #[doc(hidden)]
+    pub fn stored(&self, extend: impl Fn(&mut T, u64)) -> Cow<'_, Self> {
+        let Some(crowd) = &self.crowd else { return Cow::Borrowed(self) };
+        let mut open = self.open.clone();
+        for mut partial in crowd.parked.iter().cloned() {
+            extend(&mut partial.leader.trail, crowd.end);
+            open.push(partial);
+        }
+        Cow::Owned(Run { open, waiting: self.waiting.clone(), distinct: CROWDED, crowd: None })
     }
 
     /// Whether a match waits for earlier partial matches to end.
@@ -105,7 +95,7 @@ impl<T: Clone + Default> Run<T> {
     pub fn clear(&mut self) {
         self.open.0.clear();
         self.waiting.0.clear();
-        self.distinct = 0;
+        (self.distinct, self.crowd) = (0, None);
     }
 
     /// All trails.
@@ -118,8 +108,8 @@ impl<T: Clone + Default> Run<T> {
 
     /// When the next partial match times out.
     pub fn deadline(&self, automaton: &Automaton) -> Option<i64> {
-        let first = self.open.0.first().filter(|first| first.position() != UNSTARTED)?;
-        Some(first.leader.time.saturating_add(automaton.within_ms?))
+        let (within_ms, (position, time)) = (automaton.within_ms?, self.first_open());
+        (position != UNSTARTED).then(|| time.saturating_add(within_ms))
     }
 
     /// Times out what is due at this time. Call it before each event.
@@ -133,7 +123,8 @@ impl<T: Clone + Default> Run<T> {
         scratch: &mut Scratch<T>,
     ) -> Result<()> {
         while let Some(deadline) = self.deadline(automaton).filter(|deadline| *deadline <= time) {
-            let began = self.open.0[0].leader.time;
+            let began = self.first_open().1;
+            self.wake_early(host, |(_, time)| time <= began);
             std::mem::swap(&mut self.open.0, &mut scratch.partials);
             for mut partial in scratch.partials.drain(..) {
                 let mut is_left = true;
@@ -151,6 +142,36 @@ impl<T: Clone + Default> Run<T> {
             self.settle(automaton, host, deadline, &mut scratch.ended)?;
         }
         Ok(())
+    }
+
+    /// Wakes the parked partial matches that the current event may move. A host that parks calls it before it rehearses or steps.
+    #[doc(hidden)]
+    #[inline]
+    pub fn wake(&mut self, automaton: &Automaton, host: &mut impl Host<Trail = T>, limits: &Limits) {
+        if self.crowd.is_none() && self.distinct != CROWDED {
+            return;
+        } else if self.first_position().is_none() {
+            self.clear();
+        } else if self.crowd.is_none() {
+            self.become_crowd(host);
+        }
+        if let (Some(crowd), Some(parking)) = (&mut self.crowd, host.parking())
+            && crowd.wake_moved(automaton, parking, limits, &mut self.open)
+        {
+            crowd.end_matched(host, &mut self.open);
+        }
+    }
+
+    /// Wakes the parked partial matches whose first position and time are early.
+    fn wake_early(&mut self, host: &impl Host<Trail = T>, is_early: impl Fn((u64, i64)) -> bool) {
+        if let (Some(crowd), Some(parking)) = (&mut self.crowd, host.parking()) {
+            crowd.wake(parking, &mut self.open, |node| is_early(node.first));
+        }
+    }
+
+    fn become_crowd(&mut self, host: &mut impl Host<Trail = T>) {
+        let mut ended = std::mem::take(&mut self.waiting);
+        self.crowd.insert(Box::default()).admit(host, &mut ended, &mut self.waiting, &mut self.open);
     }
 
     /// Asks the questions that [`Self::step`] would, and changes nothing. A host can so answer them in batches.
@@ -182,6 +203,9 @@ impl<T: Clone + Default> Run<T> {
         if self.open.0.is_empty() {
             self.open.push(Partial::unstarted(automaton));
         }
+        if let Some(crowd) = &mut self.crowd {
+            crowd.end = position + 1;
+        }
         let Scratch { partials, ended, moves } = scratch;
         let kept = self.step_in_place(automaton, host, moves)?;
         partials.extend(self.open.0.drain(kept..));
@@ -208,18 +232,43 @@ impl<T: Clone + Default> Run<T> {
             }
         }
         self.settle(automaton, host, time, ended)?;
-        let count = self.open.0.len();
-        self.distinct = self.distinct.min(count);
-        let is_due = count >= MERGED_MIN.max(2 * self.distinct);
-        if is_due && (count >= REORDERED_MIN || !self.may_tie(automaton, host))
-            || count - 1 > limits.partial_matches
-        {
-            self.merge(host, position);
-        }
+        self.thin_out(automaton, host, position, limits);
         match () {
             _ if self.open.0.len() - 1 > limits.partial_matches => Err(host.refuse(Excess::PartialMatches)),
             _ if self.size() - 1 > limits.events => Err(host.refuse(Excess::Events)),
             _ => Ok(()),
+        }
+    }
+
+    /// Merges and parks partial matches, if that is due.
+    #[inline]
+    fn thin_out(
+        &mut self,
+        automaton: &Automaton,
+        host: &mut impl Host<Trail = T>,
+        now: u64,
+        limits: &Limits,
+    ) {
+        let (count, crowded_min) =
+            (self.open.0.len(), if automaton.is_ambiguous { REORDERED_MIN } else { PARKED_MIN });
+        let (is_excess, has_parked) = (count - 1 > limits.partial_matches, self.parked() > 0);
+        let is_crowded = is_excess || count >= crowded_min || self.waiting.0.len() >= REORDERED_MIN;
+        if is_crowded && self.crowd.is_none() && host.parking().is_some() {
+            self.become_crowd(host);
+        }
+        self.distinct = self.distinct.min(count);
+        let is_due = count >= (2 * self.distinct).max(if has_parked { PARKED_MIN } else { MERGED_MIN });
+        if is_excess
+            || is_due && (count >= REORDERED_MIN || self.crowd.is_some() || !self.may_tie(automaton, host))
+        {
+            self.merge(host, now);
+        }
+        if let (Some(crowd), Some(parking)) = (&mut self.crowd, host.parking())
+            && (is_excess
+                || now.is_multiple_of(PARKING_PERIOD) && (has_parked || self.distinct >= PARKED_MIN))
+            && crowd.may_park(&self.open, is_excess)
+        {
+            crowd.park(parking, now + 1, &mut self.open);
         }
     }
 
@@ -290,8 +339,11 @@ impl<T: Clone + Default> Run<T> {
         time: i64,
         ended: &mut Queue<Attempt<T>>,
     ) -> Result<()> {
-        ended.0.drain(..).for_each(|one| self.waiting.push(one));
-        while (automaton.skip == Skip::Nothing || self.waiting.first_position() <= self.open.first_position())
+        match &mut self.crowd {
+            Some(crowd) => crowd.admit(host, ended, &mut self.waiting, &mut self.open),
+            None => ended.0.drain(..).for_each(|one| self.waiting.push(one)),
+        }
+        while (automaton.skip == Skip::Nothing || self.waiting.first_position() <= self.first_open().0)
             && let Some(Attempt { position, trail, .. }) = self.waiting.pop()
         {
             let resume_at = match automaton.skip {
@@ -307,6 +359,10 @@ impl<T: Clone + Default> Run<T> {
     }
 
     fn discard_before(&mut self, host: &mut impl Host<Trail = T>, position: u64) {
+        self.wake_early(host, |(first, _)| first < position);
+        if let Some(crowd) = &mut self.crowd {
+            crowd.forget_before(position);
+        }
         if self.open.first_position() < position {
             self.open.0.retain_mut(|partial| {
                 while partial.followers.pop_front_if(|(follower, _)| follower.position < position).is_some() {
@@ -316,7 +372,7 @@ impl<T: Clone + Default> Run<T> {
             self.open.repair();
         }
         while self.waiting.first_position() < position {
-            if self.waiting.0.len() < REORDERED_MIN {
+            if self.waiting.0.len() < REORDERED_MIN && self.crowd.is_none() {
                 self.waiting.0.retain(|one| one.position >= position);
                 self.waiting.repair();
             } else {

@@ -14,7 +14,7 @@ use crate::state::{Budget, KeyList, RecordTable};
 
 const VERSION: u8 = 1;
 const RESIDENT_BYTES_MIN: usize = if cfg!(test) { 1 << 10 } else { 8 << 10 };
-/// About the memory of one partial match.
+/// About the memory of one partial match. A parked one takes twice that.
 const MATCH_BYTES: usize = 128;
 
 #[derive(Default)]
@@ -37,7 +37,7 @@ impl KeyState {
         to.clear();
         if self.first(back) < self.log.end() {
             to.push(VERSION);
-            encode_value(&(self.timer, &self.run), to)?;
+            encode_value(&(self.timer, &*self.run.stored(Trail::extend)), to)?;
             self.log.write(self.first(back), to);
         }
         Ok(())
@@ -123,7 +123,7 @@ impl KeyStates {
     pub fn put(&mut self, slot: u32, mut state: KeyState) -> Result<()> {
         state.log.trim(state.first(self.back));
         let (bytes, (group, key, old)) =
-            (state.log.bytes() + MATCH_BYTES * state.run.size(), self.table.get(slot));
+            (state.log.bytes() + MATCH_BYTES * (state.run.size() + state.run.parked()), self.table.get(slot));
         if bytes >= RESIDENT_BYTES_MIN {
             self.residents
                 .insert(key.to_vec(), Resident { state, group, bytes, used: self.batch, is_written: false });

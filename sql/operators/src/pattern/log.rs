@@ -45,6 +45,13 @@ pub struct Trail {
     pub cells: SmallVec<[Cell; 1]>,
 }
 
+impl Trail {
+    /// Gives its last variable all rows before a position.
+    pub fn extend(&mut self, end: u64) {
+        self.end = end;
+    }
+}
+
 #[derive(Default)]
 pub struct Log {
     /// The position of the first row.

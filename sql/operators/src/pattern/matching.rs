@@ -1,15 +1,18 @@
 //! Offers rows to the partial matches of their keys.
 
 use std::cell::RefCell;
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use arrow_array::cast::AsArray;
 
-use flott_cep::engine::{Automaton, Excess, Host, Scratch};
+use flott_cep::engine::{Automaton, Excess, Host, Node, Parking, Scratch, Terms, Verdict};
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_schema::{Error, Result};
 
 use super::keys::KeyState;
 use super::log::{Log, Trail, View};
+use super::loops::Loop;
 use super::operands::Operands;
 use super::spec::{Operand, Recognize, Row};
 use super::typed::TRUE;
@@ -47,6 +50,7 @@ impl Batches {
 pub struct Matcher {
     pub spec: Recognize,
     pub automaton: Automaton,
+    loops: BTreeMap<usize, Loop>,
     batches: Batches,
     scratch: Scratch<Trail>,
     buffer: RefCell<Vec<u8>>,
@@ -68,6 +72,7 @@ impl Matcher {
         };
         Ok(Matcher {
             spec: spec.clone(),
+            loops: Loop::all(spec, &automaton),
             automaton,
             batches,
             scratch: Scratch::default(),
@@ -93,9 +98,19 @@ impl Matcher {
         time: i64,
         out: &mut ColumnarOutput<'_>,
     ) -> Result<()> {
-        let Matcher { spec, automaton, batches, scratch, buffer } = self;
-        let mut host = Key { spec, automaton, key, log: &state.log, answers: &[], batches, buffer, out };
+        let Matcher { spec, automaton, loops, batches, scratch, buffer } = self;
+        let mut host =
+            Key { spec, automaton, loops, key, log: &state.log, answers: &[], batches, buffer, out };
         state.run.advance(automaton, &mut host, time, scratch)
+    }
+
+    /// Wakes the partial matches that the last row of the log may move.
+    #[inline]
+    pub fn wake(&mut self, key: &[u8], state: &mut KeyState, out: &mut ColumnarOutput<'_>) {
+        let Matcher { spec, automaton, loops, batches, buffer, .. } = self;
+        let mut host =
+            Key { spec, automaton, loops, key, log: &state.log, answers: &[], batches, buffer, out };
+        state.run.wake(automaton, &mut host, &spec.limits);
     }
 
     /// Offers the last row of the log.
@@ -107,9 +122,18 @@ impl Matcher {
         time: i64,
         out: &mut ColumnarOutput<'_>,
     ) -> Result<()> {
-        let Matcher { spec, automaton, batches, scratch, buffer } = self;
-        let mut host =
-            Key { spec, automaton, key, log: &state.log, answers: &state.answers, batches, buffer, out };
+        let Matcher { spec, automaton, loops, batches, scratch, buffer } = self;
+        let mut host = Key {
+            spec,
+            automaton,
+            loops,
+            key,
+            log: &state.log,
+            answers: &state.answers,
+            batches,
+            buffer,
+            out,
+        };
         state.run.step(automaton, &mut host, (state.log.end() - 1, time), &spec.limits, scratch)?;
         match state.run.first_position() {
             Some(first) if state.log.end() - first > spec.limits.events as u64 => {
@@ -122,7 +146,7 @@ impl Matcher {
     /// Computes the conditions that are not typed, for the next step of all these keys together. A partial match asks for
     /// one at a time, since its answer decides whether another may be computed at all.
     pub fn prepare(&mut self, keys: &mut [(u32, KeyState)]) -> Result<()> {
-        let Matcher { spec, automaton, batches, scratch, buffer } = self;
+        let Matcher { spec, automaton, batches, scratch, buffer, .. } = self;
         keys.iter_mut().for_each(|(_, state)| state.answers.clear());
         loop {
             let mut askers = vec![Vec::new(); spec.conditions.len()];
@@ -169,6 +193,7 @@ fn known(view: &View, condition: usize, answers: Option<&(u64, u64)>) -> Option<
 struct Key<'a, 'b> {
     spec: &'a Recognize,
     automaton: &'a Automaton,
+    loops: &'a BTreeMap<usize, Loop>,
     key: &'a [u8],
     log: &'a Log,
     answers: &'a [(u64, u64)],
@@ -313,5 +338,33 @@ impl Host for Key<'_, '_> {
         Error::user(format!("{} holds more than {limit} {what}", self.subject())).with_remedy(format!(
             "end them with WITHIN or a stricter DEFINE, or raise 'table.exec.pattern.{option}'"
         ))
+    }
+
+    fn parking(&self) -> Option<&dyn Parking<Trail>> {
+        Some(self)
+    }
+}
+
+impl Parking<Trail> for Key<'_, '_> {
+    /// Of those that end together, the one whose earlier variables have fewer rows.
+    fn rank(&self, one: &Trail, other: &Trail) -> Ordering {
+        (one.end, &one.starts).cmp(&(other.end, &other.starts))
+    }
+
+    fn terms(&self, state: usize, trail: &Trail) -> Option<Terms> {
+        self.loops.get(&state)?.terms(&self.view(trail, 0))
+    }
+
+    fn verdict(&self, condition: usize, node: &Node) -> Verdict {
+        let (none, tried_as) = (Trail::default(), 1 << self.spec.conditions[condition].0);
+        let found = self
+            .loops
+            .get(&node.state)
+            .and_then(|it| it.verdict(&self.view(&none, tried_as), condition, node));
+        found.unwrap_or(Verdict::Unknown)
+    }
+
+    fn extend(&self, trail: &mut Trail, end: u64) {
+        trail.extend(end);
     }
 }

@@ -103,6 +103,7 @@ impl Recognizing {
                     let (key, row) = row_of(*slot).key_and_row();
                     self.matcher.advance(key, state, row_of(*slot).time, out)?;
                     state.log.push(row);
+                    self.matcher.wake(key, state, out);
                 }
                 if !is_typed {
                     self.matcher.prepare(&mut active)?;

@@ -1,5 +1,6 @@
 //! The operator against a search by brute force, with disorder, long matches, restores and tiny budgets.
 
+use std::cmp::Ordering::Greater;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,6 +83,60 @@ fn matches_survive_disorder_restores_and_spills() {
         found.sort();
         wanted.sort();
         assert!(wanted.len() > 10);
+        assert_eq!(found, wanted, "seed {seed}");
+        assert_eq!(driven.stored_bytes(), 0);
+    }
+}
+
+#[test]
+fn each_start_of_a_crowded_key_gets_its_shortest_match() {
+    for seed in 0..12 {
+        let (mut random, skips_past) = (Random(seed), seed % 2 == 0);
+        let (within, after_match) = (
+            [400, 5000][seed as usize / 2 % 2],
+            if skips_past { AfterMatch::SkipPastLast } else { AfterMatch::SkipToNext },
+        );
+        // Until the first rows have ended, all matches wait. A later one holds them back again.
+        let value = |time: usize| {
+            if time.is_multiple_of(300) {
+                9000 - time
+            } else {
+                3000 - time + random.below(40) * random.below(9)
+            }
+        };
+        let (values, mut wanted, mut resume_at) = (Vec::from_iter((0..1500).map(value)), Vec::new(), 0);
+        for (start, value) in values.iter().enumerate() {
+            let end = (start + 1..values.len().min(start + within)).find(|end| values[*end] > *value);
+            let Some(end) = end.filter(|_| start >= resume_at) else { continue };
+            wanted.push(format!("+I 0 {start} {end}"));
+            resume_at = if skips_past { end + 1 } else { 0 };
+        }
+        let (mut spec, first) = (spec(), Row::Of { variables: 1, is_from_last: false, offset: 0, back: 0 });
+        let reluctant =
+            Pattern::begin("A").next("B").one_or_more().optional().consecutive().next("C").when_condition(0);
+        spec.pattern = reluctant.within(Duration::from_millis(within as u64)).after_match(after_match);
+        let both = [Row::Current, first].map(|row| Typed::Column(Layout::Integer, row, 1));
+        let operands = vec![(Operand::Column(first, 1), Type::BigInt)];
+        let typed = Some(Typed::Compare(Box::new(both), Greater, false));
+        spec.conditions = vec![(2, Formula { operands, program: Arc::new(Unchanged), typed })];
+        spec.measures.operands[1].0 =
+            Operand::Column(Row::Of { variables: 4, is_from_last: true, offset: 0, back: 0 }, 0);
+        spec.limits.partial_matches = 300;
+        let (mut driven, mut found) =
+            (Driven::new(spec, BACKENDS[seed as usize % 3], Ttl::default()), Vec::new());
+        for start in (0..values.len()).step_by(30) {
+            found.extend(driven.push(
+                0,
+                &Vec::from_iter((start..start + 30).map(|time| format!("+I 0 {time} {}", values[time]))),
+            ));
+            found.extend(driven.signal(Signal::Watermark((start + random.below(30)) as i64)));
+            match random.below(8) {
+                0 => driven.restore(),
+                1 => _ = driven.snapshot(),
+                _ => {}
+            }
+        }
+        found.extend(driven.signal(Signal::Watermark(100_000)));
         assert_eq!(found, wanted, "seed {seed}");
         assert_eq!(driven.stored_bytes(), 0);
     }

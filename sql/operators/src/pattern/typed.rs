@@ -77,7 +77,7 @@ pub enum Arithmetic {
     Remainder,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Typed {
     /// An encoded value.
     Constant(Layout, Vec<u8>),
@@ -107,6 +107,8 @@ pub enum Typed {
     Absolute(Box<Typed>, i128),
     /// A number as a `DOUBLE`, divided by this power of ten.
     Double(Box<Typed>, f64),
+    /// Stands for a part that is one of the terms of parked partial matches.
+    Term(usize),
 }
 
 /// Rounds half away from zero.
@@ -216,34 +218,62 @@ impl Typed {
                 let mut values = operands.iter().map(|operand| operand.value(view));
                 values.find(|value| *value != Some(Value::Null)).unwrap_or(Some(Value::Null))?
             }
-            Typed::Compute { operation, operands, divisor, range } => {
-                let [(left, left_factor), (right, right_factor)] = &**operands;
-                match (left.value(view)?, right.value(view)?) {
-                    (Value::Null, _) | (_, Value::Null) => Value::Null,
-                    (Value::Exact(left), Value::Exact(right)) => {
-                        let result =
-                            operation.exact(times(left, *left_factor)?, times(right, *right_factor)?)?;
-                        let result = if *divisor == 1 { result } else { rounded(result, *divisor)? };
-                        (range.0..=range.1).contains(&result).then_some(Value::Exact(result))?
-                    }
-                    (Value::Float(left), Value::Float(right)) => {
-                        Value::Float(operation.float(left, if *right_factor < 0 { -right } else { right }))
-                    }
-                    _ => return None,
-                }
+            Typed::Compute { operands, .. } => {
+                self.of_two(operands[0].0.value(view)?, operands[1].0.value(view)?)?
             }
-            Typed::Absolute(operand, limit) => match operand.value(view)? {
-                Value::Exact(value) => Value::Exact(value.checked_abs().filter(|size| size <= limit)?),
-                Value::Float(value) => Value::Float(value.abs()),
-                other => other,
-            },
-            Typed::Double(operand, divisor) => match operand.value(view)? {
-                // Then both numbers are exact, and the quotient is rounded once.
-                Value::Exact(value) => {
-                    (value.unsigned_abs() < 1 << 53).then(|| Value::Float(value as i64 as f64 / divisor))?
-                }
-                other => other,
-            },
+            Typed::Absolute(operand, _) | Typed::Double(operand, _) => self.of_one(operand.value(view)?)?,
+            Typed::Term(_) => return None,
         })
+    }
+
+    /// The result of arithmetic, for these values of its operands.
+    #[inline]
+    pub(super) fn of_two<'a>(&self, left: Value, right: Value) -> Option<Value<'a>> {
+        let Typed::Compute { operation, operands, divisor, range } = self else { return None };
+        let [(_, left_factor), (_, right_factor)] = **operands;
+        match (left, right) {
+            (Value::Null, _) | (_, Value::Null) => Some(Value::Null),
+            (Value::Exact(left), Value::Exact(right)) => {
+                let result = operation.exact(times(left, left_factor)?, times(right, right_factor)?)?;
+                let result = if *divisor == 1 { result } else { rounded(result, *divisor)? };
+                (range.0..=range.1).contains(&result).then_some(Value::Exact(result))
+            }
+            (Value::Float(left), Value::Float(right)) => {
+                Some(Value::Float(operation.float(left, if right_factor < 0 { -right } else { right })))
+            }
+            _ => None,
+        }
+    }
+
+    /// The same for a function of one number.
+    #[inline]
+    pub(super) fn of_one<'a>(&self, operand: Value<'a>) -> Option<Value<'a>> {
+        match (self, operand) {
+            (Typed::Absolute(_, limit), Value::Exact(value)) => {
+                value.checked_abs().filter(|size| size <= limit).map(Value::Exact)
+            }
+            (Typed::Absolute(..), Value::Float(value)) => Some(Value::Float(value.abs())),
+            // Then both numbers are exact, and the quotient is rounded once.
+            (Typed::Double(_, divisor), Value::Exact(value)) => {
+                (value.unsigned_abs() < 1 << 53).then(|| Value::Float(value as i64 as f64 / divisor))
+            }
+            _ => Some(operand),
+        }
+    }
+
+    pub(super) fn operands_mut(&mut self) -> Vec<&mut Typed> {
+        match self {
+            Typed::Constant(..)
+            | Typed::Column(..)
+            | Typed::Tried(..)
+            | Typed::Aggregate(..)
+            | Typed::Term(_) => Vec::new(),
+            Typed::Compare(both, ..) => both.iter_mut().collect(),
+            Typed::Connect(all, _) | Typed::Case(all) | Typed::Coalesce(all) => all.iter_mut().collect(),
+            Typed::Not(one) | Typed::Is(one, _) | Typed::Absolute(one, _) | Typed::Double(one, _) => {
+                vec![one]
+            }
+            Typed::Compute { operands, .. } => operands.iter_mut().map(|(operand, _)| operand).collect(),
+        }
     }
 }
