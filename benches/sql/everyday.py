@@ -20,6 +20,9 @@ DAY = "b.ts >= a.ts - INTERVAL '1' DAY"
 NEAR = "b.n BETWEEN a.n AND a.n + 1"
 HIGHER = "MOD(b.n, 5) > MOD(a.n, 5) OR MOD(b.n, 5) = MOD(a.n, 5) AND b.ts > a.ts"
 UNMATCHED = "SELECT a.k FROM t0 a LEFT JOIN t1 b ON a.k = b.k {} WHERE b.k IS NULL"
+LACKING = "SELECT a.k FROM t0 a LEFT JOIN t1 b ON a.k = b.k {} WHERE b.s IS NULL"
+RISE = """SELECT * FROM t0 MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES C.n AS n
+    PATTERN (A B*? C) WITHIN INTERVAL '30' DAY DEFINE C AS {})"""
 BETTER = "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 WHERE k = a.k AND n > a.n AND ts > a.ts)"
 TOTALS = "(SELECT MOD(k, 100) AS k, SUM(n) AS total FROM t0 GROUP BY MOD(k, 100))"
 SESSIONS = windows("SESSION", SHORT, table="t0 PARTITION BY k")
@@ -100,6 +103,12 @@ QUERIES = [
     ("rows without a partner by a left join, with a hot key", "hot", UNMATCHED.format("")),
     ("the same within the last day", "hot", UNMATCHED.format(f"AND b.ts <= a.ts AND {DAY}")),
     ("the same for a higher grade, or else a later row", "hot", UNMATCHED.format(f"AND ({HIGHER})")),
+    ("rows without a partner by `IS NULL` of another column, with a hot key", "hot", LACKING.format("")),
+    ("the same for a larger value", "hot", LACKING.format("AND b.n > a.n")),
+    ("the same in batch mode", "batch", LACKING.format("AND b.n > a.n")),
+    ("the same within the last day", "hot", LACKING.format(f"AND b.ts <= a.ts AND {DAY}")),
+    ("a pattern that waits for a doubled value, with a hot key", "hot", RISE.format("C.n > 2 * A.n")),
+    ("the same for an equal text", "hot", RISE.format("C.s = A.s")),
     ("a join within the last day on a band of numbers", "hot", f"SELECT a.k FROM {PAIRS} AND b.ts <= a.ts AND {DAY} AND {NEAR}"),
     (
         "an as-of join by `ROW_NUMBER()`, with a hot key",

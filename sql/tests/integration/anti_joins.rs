@@ -72,6 +72,33 @@ fn a_column_that_a_partner_may_lack_tells_no_padded_rows() {
 }
 
 #[test]
+fn a_join_that_skips_pairs_gives_those_of_a_partner_with_null() {
+    // No partner, a late one or the first lacks the value. The left side is the smaller one or the larger.
+    let queries = ["-1", "390", "0"].into_iter().flat_map(|lacking| {
+        let right =
+            format!("(SELECT *, NULLIF(id, {lacking}) AS v FROM e WHERE MOD(id, 30) = 0 OR x > 60) b");
+        let left = ["e a", "(SELECT * FROM e WHERE MOD(id, 9) = 4 AND x < 70) a"];
+        let on =
+            ["a.y = b.y", "b.x > a.y", "b.x + a.x = 150", "b.ts BETWEEN a.ts AND a.ts + INTERVAL '1' SECOND"];
+        let query = move |left, on| {
+            format!("SELECT a.id, b.x FROM {left} LEFT JOIN {right} ON a.k = b.k AND {on} WHERE @")
+        };
+        Vec::from_iter(
+            on.into_iter().enumerate().flat_map(|(at, on)| {
+                left[..1 + at % 2].iter().map(|left| query(*left, on)).collect::<Vec<_>>()
+            }),
+        )
+    });
+    check_all("tests for NULL", &Vec::from_iter(queries), |query| {
+        let wanted = BATCH.table(TABLES, &query.replace('@', "COALESCE(b.v, -1) < 0"))?;
+        let query = query.replace('@', "b.v IS NULL");
+        in_each_way(&query, &[&BATCH, &SMALL_BUDGET, &WITH_TTL], &|way| {
+            same_rows(&wanted, &way.table(TABLES, &query)?)
+        })
+    });
+}
+
+#[test]
 fn a_subquery_stops_at_its_first_partner() {
     let filter = "SELECT id FROM t a WHERE NOT EXISTS (SELECT * FROM t b WHERE b.k = a.k AND @)";
     let column = "SELECT id, EXISTS (SELECT * FROM t b WHERE b.k = a.k AND @) FROM t a";

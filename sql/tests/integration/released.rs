@@ -48,6 +48,11 @@ fn anti_joins_and_extremes() {
 }
 
 #[test]
+fn parked_matches_and_a_left_join_without_pairs() {
+    restores_and_rescales("crowds", &[]);
+}
+
+#[test]
 fn temporal_joins() {
     restores_and_rescales("temporal", &[]);
 }

@@ -187,7 +187,13 @@ impl Interval {
     }
 
     /// Adds a joined batch to its own side.
-    pub fn store(&mut self, meeting: &Meeting, slots: &[u32], own: &mut Side) -> Result<()> {
+    pub fn store(
+        &mut self,
+        meeting: &Meeting,
+        slots: &[u32],
+        own: &mut Side,
+        drops_matched: bool,
+    ) -> Result<()> {
         let Meeting { side, batch, matches, .. } = meeting;
         let (Expiry { time, delay_ms, .. }, is_outer) = (self.expiry[*side], self.shape.outer[*side]);
         let (encoder, times) =
@@ -200,7 +206,9 @@ impl Interval {
         let mut sliced: BTreeMap<(u32, i64), Vec<u8>> = BTreeMap::new();
         own.flat.fetch()?;
         for (row, slot) in slots.iter().copied().enumerate() {
-            if unneeded.as_ref().is_some_and(|nulls| nulls.is_null(row)) || meeting.is_decided(row) {
+            if unneeded.as_ref().is_some_and(|nulls| nulls.is_null(row))
+                || drops_matched && meeting.is_decided(row)
+            {
                 continue;
             }
             own.flat.look_ahead(slot);

@@ -11,6 +11,7 @@ mod interval;
 mod lookup;
 mod meeting;
 mod multi;
+mod null_test;
 pub(crate) mod pairs;
 mod partners;
 mod prefilter;

@@ -26,6 +26,12 @@ pub fn part_rows(rows: usize, keys: usize, bytes: usize) -> usize {
     (rows * (PROBED_BYTES * keys / bytes.max(1)).max(1) / keys).clamp(1, BATCH_ROWS)
 }
 
+/// Whether a column is NULL in a row whose key can match.
+pub fn has_null(column: &ArrayRef, null_keys: Option<NullBuffer>) -> bool {
+    let has_key = |row| null_keys.as_ref().is_none_or(|keys| keys.is_valid(row));
+    column.logical_nulls().is_some_and(|nulls| (!nulls.inner()).set_indices().any(has_key))
+}
+
 /// The part of a join condition that is not a key.
 pub trait Condition: std::fmt::Debug + Send + Sync {
     fn reads(&self, column: usize) -> bool;

@@ -66,7 +66,19 @@ impl Partners {
         self.add_if(side, key, place, |_| true)
     }
 
-    /// The same for the rows that are `wanted`. It sees each without its match count.
+    /// Decodes only the first row at a place.
+    pub fn add_first(&mut self, side: &mut Side, key: &[u8], place: Place) -> Result<()> {
+        let mut bytes = 0;
+        self.add_if(side, key, place, |row| {
+            bytes += row.len() + 1;
+            bytes == row.len() + 1
+        })?;
+        // The others are in memory too, so they count for the size of the next part.
+        self.bytes += bytes;
+        Ok(())
+    }
+
+    /// Like [`Self::add`], for the rows that are `wanted`. It sees each without its match count.
     #[inline]
     pub fn add_if(
         &mut self,

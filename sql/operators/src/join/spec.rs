@@ -30,6 +30,9 @@ pub struct StreamingJoin {
     /// Whether changes with many partners may wait for those that cancel them. It is set for each start.
     #[serde(skip)]
     pub deferral: Deferral,
+    /// A right column in which the readers want only NULL, if it [may skip pairs](Self::may_skip_pairs). It is set for each start.
+    #[serde(skip)]
+    pub null_tested: Option<usize>,
     /// Makes a left join a semi join. Its right input has only inserts, and the retractions of its left one do not vary.
     /// An interval join can only be `Unmatched`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,6 +61,7 @@ impl StreamingJoin {
             unique: Default::default(),
             cancels: false,
             deferral: Deferral::Never,
+            null_tested: None,
             semi: None,
             extremes: Vec::new(),
             set: None,
@@ -69,6 +73,17 @@ impl StreamingJoin {
     pub fn sliced_times(&self) -> Vec<usize> {
         let both = self.expiry.filter(|_| self.semi.is_none());
         both.map_or_else(Vec::new, |[left, right]| vec![left.time, self.shape.types[0].len() + right.time])
+    }
+
+    /// Whether it is a left join that could run as a semi join.
+    pub fn may_skip_pairs(&self) -> bool {
+        let is_plain = self.semi.is_none() && self.set.is_none() && self.shape.outer == [true, false];
+        is_plain && !self.retracts[1] && self.varying.iter().all(Vec::is_empty)
+    }
+
+    /// Whether a left row that has its match is never needed again.
+    pub(super) fn drops_matched(&self) -> bool {
+        self.semi.is_some() && !self.retracts[0] && self.null_tested.is_none()
     }
 
     pub(super) fn is_log(&self, side: usize) -> bool {

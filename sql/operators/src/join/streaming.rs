@@ -14,7 +14,8 @@ use super::changes::{Change, cancel, changes, starts_update};
 use super::deferred::{Deferral, Deferred, PARTNERS_MIN};
 use super::extremes;
 use super::interval::Interval;
-use super::meeting::{Meeting, Run};
+use super::meeting::{Meeting, Run, Semi};
+use super::null_test::NullTest;
 use super::pairs::{PADDING, Stored, part_rows};
 use super::partners::{Partners, has_match};
 use super::search::{SMALL_LOG_BYTES, Search, Visits, Wanted};
@@ -70,6 +71,7 @@ struct Joining {
     partners: [Partners; 2],
     searches: [Option<Search>; 2],
     interval: Option<Interval>,
+    null_test: Option<NullTest>,
     /// Snapshots of regular joins have these tables too, though empty.
     idle_timers: Vec<Deadlines>,
     /// An empty table. Versions that would run a semi join or a set as a plain join refuse a snapshot that has it.
@@ -93,18 +95,25 @@ impl Spec for StreamingJoin {
             Side::open(ctx, name, &budget, self.ttl_ms(side, ttl), self.layout(side))
         };
         let idle = ["left", "right"].into_iter().filter(|_| self.expiry.is_none());
-        let partners = |at: usize| {
-            Partners::new(&shape.types[at], shape.outer[at], self.has_number(at))
-                .skipping_matched(self.needs_one_match(at))
+        // Without a search, an update would meet all partners at once, where a left join defers it.
+        let pays = !self.retracts[0] || shape.condition.as_ref().is_none_or(|on| on.has_operands());
+        let null_test =
+            self.null_tested.filter(|_| pays).map(|column| NullTest::open(ctx, column)).transpose()?;
+        let spec = StreamingJoin {
+            // An update that changes nothing still renews its row, here and in later operators.
+            cancels: self.cancels && ttl == Ttl::default(),
+            semi: self
+                .semi
+                .or(null_test.as_ref().is_some_and(NullTest::skips_pairs).then_some(Semi::Unmatched)),
+            ..self.clone()
         };
-        let ordered = |at| shape.condition.as_ref().filter(|on| on.has_operands() && self.set != Some(at));
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
-            // An update that changes nothing still renews its row, here and in later operators.
-            spec: StreamingJoin { cancels: self.cancels && ttl == Ttl::default(), ..self.clone() },
             sides: [side(0, "left")?, side(1, "right")?],
-            partners: [0, 1].map(partners),
-            searches: [0, 1].map(|at| ordered(at).map(|on| Search::new(ctx, at, on.clone(), partners(at)))),
+            partners: [0, 1].map(|at| partners_of(&spec, at)),
+            searches: [0, 1].map(|at| search_of(ctx, &spec, at)),
+            spec,
+            null_test,
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
             idle_timers: idle.map(|name| Deadlines::open(ctx, name)).collect::<Result<_>>()?,
             marker: (self.semi.is_some() || self.set.is_some())
@@ -122,6 +131,16 @@ impl Spec for StreamingJoin {
             part_rows: [64; 2],
         }))
     }
+}
+
+fn partners_of(spec: &StreamingJoin, side: usize) -> Partners {
+    Partners::new(&spec.shape.types[side], spec.shape.outer[side], spec.has_number(side))
+        .skipping_matched(spec.needs_one_match(side))
+}
+
+fn search_of(ctx: &OperatorContext, spec: &StreamingJoin, side: usize) -> Option<Search> {
+    let condition = spec.shape.condition.as_ref().filter(|on| on.has_operands() && spec.set != Some(side))?;
+    Some(Search::new(ctx, side, condition.clone(), partners_of(spec, side)))
 }
 
 fn own_and_other(sides: &mut [Side; 2], side: usize) -> (&mut Side, &mut Side) {
@@ -228,6 +247,14 @@ impl Joining {
             (rest, matched) = self.take_retracted(&changes, &slots)?;
             amended = Some(rest);
         }
+        // The first right row of a key is a partner of all its left rows.
+        let is_decided_by_key = self.spec.semi.is_some() && self.spec.shape.condition.is_none();
+        if is_decided_by_key && side == 1 {
+            let keys = self.sides[side].keys();
+            let mut is_new = Vec::from_iter(keys.slots().map(|slot| keys.get(slot).2.is_empty()));
+            amended = Some(changes.clone());
+            changes.retain(|change| std::mem::take(&mut is_new[slots[change.row()] as usize]));
+        }
         let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
         let (nulls, mut is_probed) = (spec.shape.null_keys(batch.columns()), vec![false; slot_count]);
         for row in changes.iter().map(|change| change.row()) {
@@ -257,6 +284,7 @@ impl Joining {
             });
             at_hand.into_iter().flatten().try_for_each(|at| match &mut nearby {
                 Some(nearby) => nearby.decode(partners, other, keys.get(slot).1, at),
+                None if is_decided_by_key && side == 0 => partners.add_first(other, keys.get(slot).1, at),
                 None => partners.add(other, keys.get(slot).1, at).map(drop),
             })?;
             let more =
@@ -374,10 +402,10 @@ impl Joining {
 
     /// Applies a joined part to its own side.
     fn store(&mut self, Part { meeting, slots, mut changes, .. }: Part) -> Result<()> {
+        let drops_matched = self.spec.drops_matched();
         if let Some(interval) = &mut self.interval {
-            return interval.store(&meeting, &slots, &mut self.sides[meeting.side]);
+            return interval.store(&meeting, &slots, &mut self.sides[meeting.side], drops_matched);
         }
-        let drops_matched = self.spec.semi.is_some() && !self.spec.retracts[0];
         if drops_matched && meeting.side == 1 {
             // Where rows wait for a later one, the oldest match first.
             self.sides[0].lists.drop_first(has_match)?;
@@ -430,6 +458,12 @@ impl Joining {
 
 impl Stateful for Joining {
     fn process(&mut self, input: usize, mut batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        if input == 1 && self.null_test.as_mut().is_some_and(|test| test.ends_with(&self.spec.shape, &batch))
+        {
+            self.spec.semi = None;
+            (self.partners[0], self.searches[0]) =
+                (partners_of(&self.spec, 0), search_of(&self.ctx, &self.spec, 0));
+        }
         if self.spec.set == Some(input) {
             let (side, keys) = (&mut self.sides[input], self.spec.shape.keys());
             let slots = side.touch(&Keys::of(&batch, keys, &self.ctx)?)?;
@@ -507,6 +541,7 @@ impl Stateful for Joining {
             return Err(Error::internal("a barrier overtook a batch that is being joined"));
         }
         self.sides.iter_mut().try_for_each(Side::freeze)?;
+        self.null_test.iter().try_for_each(NullTest::freeze)?;
         self.marker.iter_mut().try_for_each(RecordTable::freeze)?;
         self.idle_timers.iter_mut().try_for_each(Deadlines::freeze)?;
         self.interval.as_mut().map_or(Ok(()), Interval::freeze)

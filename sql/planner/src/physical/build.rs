@@ -140,7 +140,8 @@ impl Plan {
                     let keyed = Vec::from_iter(keyed);
                     let signature =
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
-                    let (make, has) = self.spec_of(at, &spec.deferring(deferrals[at]), &name)?;
+                    let (make, has) =
+                        self.spec_of(at, &spec.for_start(deferrals[at], self.null_tested(at)), &name)?;
                     let ttl = node.ttl(&self.settings);
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";
@@ -229,16 +230,25 @@ impl Plan {
             return Ok((Box::new(move |_| Ok(spec.clone())), BadPairs::Fail));
         };
 
-        let sliced = match operator {
-            Operator::Join { spec, .. } | Operator::ClockedJoin { spec, .. } => spec.sliced_times(),
-            _ => Vec::new(),
+        let (sliced, stops_early) = match operator {
+            Operator::Join { spec, .. } | Operator::ClockedJoin { spec, .. } => {
+                (spec.sliced_times(), spec.null_tested.is_some())
+            }
+            _ => (Vec::new(), false),
         };
-        let test = self.pair_test(
-            at,
-            condition,
-            (&node.names, shape.types.concat()),
-            Some((shape.types[0].len(), &sliced)),
-        )?;
+        let without = |sliced: &[usize]| {
+            self.pair_test(
+                at,
+                condition,
+                (&node.names, shape.types.concat()),
+                Some((shape.types[0].len(), sliced)),
+            )
+        };
+        let mut test = without(&sliced)?;
+        if stops_early && !test.strict.as_ref().is_some_and(|on| on.has_operands()) {
+            // A row that needs one partner searches for it even by its time.
+            test = without(&[])?;
+        }
         if let Some(spec) = passing::join(operator, &test, node, name, &self.settings) {
             return Ok((Box::new(move |_| Ok(spec.clone())), BadPairs::Counted));
         }

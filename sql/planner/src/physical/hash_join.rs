@@ -33,8 +33,8 @@ impl HashJoin {
         senders: &mut Senders,
         links: &[Link],
     ) -> Result<ChangeStream> {
-        let (spec, names) =
-            (self.spec.clone(), joined_names(plan.nodes[at].1.iter().map(|input| &plan.nodes[*input].0)));
+        let spec = Spec { null_tested: plan.null_tested(at), ..self.spec.clone() };
+        let names = joined_names(plan.nodes[at].1.iter().map(|input| &plan.nodes[*input].0));
         let test = plan.pair_test(
             at,
             self.condition.as_ref(),
@@ -129,6 +129,7 @@ impl Lowering<'_> {
             output,
             build: usize::from(rows[1] <= rows[0]),
             reads_build_first: false,
+            null_tested: None,
         };
         let broadcast = broadcast_side(&spec, rows);
         let side = |side: usize| ["left", "right"][side];

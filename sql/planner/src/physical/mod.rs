@@ -26,6 +26,7 @@ mod lookup;
 mod lower;
 mod multi_join;
 mod node;
+mod null_tests;
 mod null_times;
 mod operator;
 mod over;

@@ -119,11 +119,11 @@ impl Operator {
         }
     }
 
-    /// Only a regular join defers changes.
-    pub fn deferring(&self, deferral: Deferral) -> Operator {
+    /// With what a join learns of its readers at each start.
+    pub fn for_start(&self, deferral: Deferral, null_tested: Option<usize>) -> Operator {
         let mut operator = self.clone();
         if let Operator::Join { spec, .. } = &mut operator {
-            spec.deferral = deferral;
+            (spec.deferral, spec.null_tested) = (deferral, null_tested);
         }
         operator
     }

@@ -34,6 +34,7 @@ pub struct Probe {
     matched: Vec<bool>,
     /// Whether the batch meets no other table.
     is_whole: bool,
+    has_pairs: bool,
     pairs_max: usize,
 }
 
@@ -56,6 +57,7 @@ impl Probe {
         earlier: Option<&BooleanBuffer>,
     ) -> Result<Self> {
         let (spec, count) = (&output.spec, batch.len());
+        let has_pairs = table.makes_pairs(&batch, output);
         let (keys, wants_ids) = (&batch.columns()[..spec.keys()], output.needs_rows_of(table.side));
         let found = match table.rows {
             0 => Found::default(),
@@ -79,6 +81,7 @@ impl Probe {
             searching: Vec::new(),
             matched,
             is_whole: earlier.is_none(),
+            has_pairs,
             pairs_max,
         })
     }
@@ -90,7 +93,7 @@ impl Probe {
         output: &mut Output,
         out: &mut ColumnarOutput<'_>,
     ) -> Result<bool> {
-        let has_pairs = output.spec.kind.has_pairs();
+        let has_pairs = self.has_pairs;
         if !has_pairs && !output.has_condition() {
             self.match_keys(table);
             return Ok(false);
@@ -282,6 +285,7 @@ mod tests {
             output: vec![0, 1],
             build: 1,
             reads_build_first: false,
+            null_tested: None,
         };
         let output = Output::new(&OperatorContext::new(task, "join", "join"), spec, None);
         let texts = |rows: usize, width: usize| {

@@ -6,6 +6,8 @@ use arrow_buffer::NullBuffer;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
+use crate::join::pairs::has_null;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinKind {
     Inner,
@@ -49,6 +51,9 @@ pub struct HashJoin {
     pub build: usize,
     /// Whether the other side gets backpressure until that one has ended. Otherwise its early rows are stored.
     pub reads_build_first: bool,
+    /// Of a left join: a right column in which its readers want only NULL. It is set for each start.
+    #[serde(skip)]
+    pub null_tested: Option<usize>,
 }
 
 impl HashJoin {
@@ -62,6 +67,11 @@ impl HashJoin {
         let all = strict
             .fold(None, |all, (column, _)| NullBuffer::union(all.as_ref(), column.logical_nulls().as_ref()));
         all.filter(|nulls| nulls.null_count() > 0)
+    }
+
+    /// Whether anyone wants the pairs with these right rows.
+    pub(super) fn wants_pairs(&self, right: &[ArrayRef]) -> bool {
+        self.kind.has_pairs() && self.null_tested.is_none_or(|at| has_null(&right[at], self.null_keys(right)))
     }
 
     /// The side of a position among the columns of both inputs, and the position within that side.

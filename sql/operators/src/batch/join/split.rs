@@ -135,6 +135,7 @@ mod tests {
                 output: vec![0],
                 build: 1,
                 reads_build_first: true,
+                null_tested: None,
             };
             let mut split = Split::new(&scratch, 0, (1, 500), 1 << 20, 1 << 14);
             for (side, keys) in [(1, 0..500), (0, 400..2400)] {

@@ -100,6 +100,9 @@ pub struct Table {
     matched_before: usize,
     /// What a row adds to each of its pairs, on average.
     pub pair_bytes: usize,
+    has_pairs: bool,
+    /// The key of each left row, while matched ones leave their groups although a later batch may want pairs with them.
+    ids: Option<Vec<u32>>,
 }
 
 /// The bytes of the nested values of a row, on average, and of its strings if it may be in several pairs. Pairs share
@@ -113,6 +116,26 @@ pub fn pair_bytes(columns: &[ArrayRef], repeats: bool) -> usize {
 }
 
 impl Table {
+    fn group(&mut self, output: &Output, keys: usize, ids: &[u32]) {
+        self.groups = if output.needs_rows_of(self.side) { Groups::of(ids, keys) } else { Groups::Identity };
+        self.ordered = match &mut self.groups {
+            Groups::Many { ranges, rows } => Ordered::new(ranges, rows, || {
+                output.operands(self.side, (&self.columns, self.rows), self.side)
+            }),
+            _ => None,
+        };
+    }
+
+    /// Whether its pairs with a batch are wanted. Once they are, all rows return to their groups, and stay there.
+    pub fn makes_pairs(&mut self, batch: &ChangeBatch, output: &Output) -> bool {
+        if let (Some(ids), Groups::Many { ranges, .. }) =
+            (self.ids.take_if(|_| output.spec.wants_pairs(batch.columns())), &self.groups)
+        {
+            self.group(output, ranges.len(), &ids);
+        }
+        self.has_pairs && self.ids.is_none()
+    }
+
     /// Whether every row has had a partner. All calls together look at each row once.
     pub fn is_all_matched(&mut self) -> bool {
         self.matched_before +=
@@ -126,6 +149,7 @@ impl Table {
             + self.index.bytes()
             + self.groups.bytes()
             + self.matched.len()
+            + self.ids.as_ref().map_or(0, |ids| size_of_val(&ids[..]))
             + self.ordered.as_ref().map_or(0, Ordered::bytes)
     }
 }
@@ -245,30 +269,31 @@ impl Builder {
 
     fn finish(&mut self, output: &Output, index: Index, keys: usize, ids: &[u32]) -> Table {
         let (side, rows, mut columns) = (self.side, self.rows, std::mem::take(&mut self.columns));
+        let has_pairs =
+            if side == 0 { output.spec.kind.has_pairs() } else { output.spec.wants_pairs(&columns) };
         for (at, column) in columns.iter_mut().enumerate() {
             if !output.reads(side, at) {
                 *column = Arc::new(NullArray::new(rows));
             }
         }
-        let mut groups = if output.needs_rows_of(side) { Groups::of(ids, keys) } else { Groups::Identity };
-        let ordered = match &mut groups {
-            Groups::Many { ranges, rows: grouped } => {
-                Ordered::new(ranges, grouped, || output.operands(side, (&columns, rows), side))
-            }
-            _ => None,
-        };
         let matched = vec![false; if output.spec.kind.alone(side).is_some() { rows } else { 0 }];
-        Table {
+        let mut table = Table {
             side,
             rows,
             pair_bytes: pair_bytes(&columns, true),
             columns,
             index,
-            groups,
-            ordered,
+            groups: Groups::Identity,
+            ordered: None,
             matched,
             matched_before: 0,
-        }
+            has_pairs,
+            ids: None,
+        };
+        table.group(output, keys, ids);
+        let may_skip_pairs =
+            side == 0 && output.spec.null_tested.is_some() && matches!(table.groups, Groups::Many { .. });
+        Table { ids: may_skip_pairs.then(|| ids.to_vec()), ..table }
     }
 }
 

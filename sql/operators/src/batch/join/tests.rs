@@ -88,7 +88,7 @@ impl<Op: ColumnarOperator> ColumnarOperator for Tagged<Op> {
 fn spec(kind: JoinKind, null_safe: Vec<bool>, build: usize) -> HashJoin {
     let (types, output) =
         ([0, 1].map(|_| vec![Type::BigInt; 3]), if kind.has_pairs() { vec![2, 0, 5, 4] } else { vec![2, 1] });
-    HashJoin { kind, null_safe, types, output, build, reads_build_first: false }
+    HashJoin { kind, null_safe, types, output, build, reads_build_first: false, null_tested: None }
 }
 
 fn rig(spec: &HashJoin, condition: Option<Arc<Differs>>, settings: Settings) -> Rig {

@@ -5,7 +5,7 @@ use crate::join::{Semi, successors};
 use crate::row::SortKey;
 
 /// Some changes of one side, which are applied to its rows.
-fn random_changes(
+pub(super) fn random_changes(
     random: &mut Random,
     rows: &mut Vec<Row>,
     retracts: bool,
