@@ -12,6 +12,8 @@ use smallvec::SmallVec;
 use super::partial::{Partial, UNSTARTED};
 use super::queue::Started;
 
+/// A new tree takes in those with less than so many times its entries.
+const GROWTH: usize = 6;
 /// The start of a node without entries.
 const NEVER: (u64, i64) = (UNSTARTED, i64::MAX);
 
@@ -213,7 +215,7 @@ impl<T> Parked<T> {
         }
         for (state, mut entries) in by_state {
             while let Some(at) =
-                self.trees.iter().position(|tree| tree.state == state && tree.live < 2 * entries.len())
+                self.trees.iter().position(|tree| tree.state == state && tree.live < GROWTH * entries.len())
             {
                 entries.extend(self.trees.swap_remove(at).into_entries());
             }
