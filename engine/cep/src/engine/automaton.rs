@@ -118,6 +118,9 @@ pub struct Automaton {
     /// Whether it is like `A B*? C`: events are adjacent, only one step varies, and a match discards those of its start.
     #[serde(skip)]
     pub(crate) has_one_loop: bool,
+    /// Whether it ends with a negation, so that all matches of a start end together.
+    #[serde(skip)]
+    pub(super) matches_at_deadlines: bool,
 }
 
 /// Where an event leads a partial match, and which step takes it.
@@ -159,6 +162,12 @@ impl Automaton {
     /// The names of the steps, by their numbers.
     pub fn names(&self) -> &[String] {
         &self.names
+    }
+
+    /// Whether partial matches time out.
+    #[doc(hidden)]
+    pub fn has_deadlines(&self) -> bool {
+        self.within_ms.is_some()
     }
 
     /// Each state in which a step can repeat, with that step and the conditions that decide whether a partial match stays.

@@ -352,6 +352,7 @@ impl Automaton {
         let start = builder.sequence(&parts(&pattern.steps, &names, &mut conditions), None, None, end)?;
         let (states, is_ambiguous) = (builder.states, pattern.steps.iter().any(forks));
         let has_one_loop = matches!(skip, Skip::ToNext | Skip::PastLast) && has_one_loop(&pattern.steps);
+        let matches_at_deadlines = states.iter().any(|state| state.kind == Kind::Pending);
         Ok((
             Automaton {
                 states,
@@ -361,6 +362,7 @@ impl Automaton {
                 names,
                 is_ambiguous,
                 has_one_loop,
+                matches_at_deadlines,
             },
             conditions,
         ))

@@ -1,9 +1,10 @@
 //! What a run with many matches does to keep the cost of an event low.
 //!
-//! Each start keeps only its first match, which ends its other partial matches. Partial matches that only repeat a step
-//! are parked until an event can move them. Neither depends on the order of a queue, so when they happen changes no result.
+//! The first match of a start ends its other partial matches at once. Partial matches that only repeat a step are parked
+//! until an event can move them. Neither depends on the order of a queue, so when they happen changes no result.
 
 use std::collections::BTreeSet;
+use std::vec::Drain;
 
 use derive_where::derive_where;
 
@@ -22,6 +23,19 @@ const PARKED_OF_NODE: usize = 16;
 const PAUSE: u64 = 256;
 /// The limit of tests for an event holds on average. Beyond it, each partial match may be tested so often.
 const BURST: usize = 8;
+
+/// Takes all matches, and gives the first of each start.
+#[inline]
+pub(super) fn firsts<'a, T>(
+    parking: &dyn Parking<T>,
+    ended: &'a mut Queue<Attempt<T>>,
+) -> Drain<'a, Attempt<T>> {
+    ended.0.sort_unstable_by(|one, other| {
+        one.position.cmp(&other.position).then_with(|| parking.rank(&one.trail, &other.trail))
+    });
+    ended.0.dedup_by_key(|one| one.position);
+    ended.0.drain(..)
+}
 
 #[derive(Clone, Debug)]
 #[derive_where(Default)]
@@ -47,10 +61,9 @@ impl<T: Default> Crowd<T> {
         open: &mut Queue<Partial<T>>,
     ) {
         let Some(parking) = host.parking().filter(|_| !ended.0.is_empty()) else { return };
-        ended.0.sort_unstable_by(|one, other| {
-            one.position.cmp(&other.position).then_with(|| parking.rank(&one.trail, &other.trail))
-        });
-        ended.0.drain(..).filter(|one| self.matched.insert(one.position)).for_each(|one| waiting.push(one));
+        firsts(parking, ended)
+            .filter(|one| self.matched.insert(one.position))
+            .for_each(|one| waiting.push(one));
         self.end_matched(host, open);
     }
 

@@ -1,10 +1,11 @@
 //! A binary heap of matches, by their first event.
 //!
-//! In an ambiguous pattern several matches start with one event, and the first to be emitted discards the others.
+//! In an ambiguous pattern several matches start and end together, and the first to be emitted discards the others.
 //! Flink leaves that choice to the layout of Java's `PriorityQueue`, so this heap sifts and iterates as that one does.
 
 use derive_where::derive_where;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 pub(super) trait Started {
     fn position(&self) -> u64;
@@ -33,6 +34,20 @@ impl<T: Started> Queue<T> {
         let first = (!self.0.is_empty()).then(|| self.0.swap_remove(0))?;
         self.sift_down(0);
         Some(first)
+    }
+
+    /// Puts the least of the items that start first at the front, unless the front is as small. The layout stays.
+    pub fn prefer<K: Ord>(&mut self, mut key: impl FnMut(&T) -> K) {
+        let (first, mut least, mut open) =
+            (self.first_position(), 0, SmallVec::<[usize; 8]>::from_slice(&[2, 1]));
+        // Those items are a subtree at the root.
+        while let Some(at) = open.pop() {
+            if self.0.get(at).is_some_and(|item| item.position() == first) {
+                least = if key(&self.0[at]) < key(&self.0[least]) { at } else { least };
+                open.extend([2 * at + 2, 2 * at + 1]);
+            }
+        }
+        self.0.swap(0, least);
     }
 
     /// Restores the order after any changes.

@@ -3,7 +3,8 @@
 //! Partial matches in one state that no condition can tell apart have the same future. The earliest leads, and the
 //! others follow at no cost per event. They catch up when the leader matches, times out or is discarded.
 //!
-//! With a host that allows it, a run with many partial or waiting matches becomes a [`Crowd`] until it is empty again.
+//! With a host that parks, each start has only its first match. A run with many partial or waiting matches then becomes a
+//! [`Crowd`] until it is empty again.
 
 use std::borrow::Cow;
 
@@ -13,14 +14,14 @@ use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::automaton::{Automaton, Kind, Move, Skip};
-use super::crowd::Crowd;
+use super::crowd::{Crowd, firsts};
 use super::host::{Excess, Host, Limits};
 use super::partial::{Attempt, Partial, UNSTARTED};
 use super::queue::{Queue, Started};
 
 /// Fewer partial matches are not worth merging.
 const MERGED_MIN: usize = 16;
-/// Merging and popping reorder a queue, which may change the choice among ambiguous matches. Short ones stay as in Flink.
+/// Without a host's rank, the order of a queue chooses among matches that start and end together. Short queues keep Flink's order.
 const REORDERED_MIN: usize = 256;
 /// Fewer partial matches are not worth parking.
 const PARKED_MIN: usize = 64;
@@ -144,6 +145,23 @@ impl<T: Clone + Default> Run<T> {
         Ok(())
     }
 
+    /// Drops all partial matches, since no event follows, and emits the matches that waited for them.
+    #[doc(hidden)]
+    pub fn finish(
+        &mut self,
+        automaton: &Automaton,
+        host: &mut impl Host<Trail = T>,
+        time: i64,
+    ) -> Result<()> {
+        // An older snapshot may tell no time.
+        let time = self.waiting.0.iter().fold(time, |latest, one| latest.max(one.time));
+        self.open.0.clear();
+        self.crowd = None;
+        self.settle(automaton, host, time, &mut Queue::default())?;
+        self.clear();
+        Ok(())
+    }
+
     /// Wakes the parked partial matches that the current event may move. A host that parks calls it before it rehearses or steps.
     #[doc(hidden)]
     #[inline]
@@ -249,18 +267,15 @@ impl<T: Clone + Default> Run<T> {
         now: u64,
         limits: &Limits,
     ) {
-        let (count, crowded_min) =
-            (self.open.0.len(), if automaton.is_ambiguous { REORDERED_MIN } else { PARKED_MIN });
+        let (count, is_ranked) = (self.open.0.len(), host.parking().is_some());
         let (is_excess, has_parked) = (count - 1 > limits.partial_matches, self.parked() > 0);
-        let is_crowded = is_excess || count >= crowded_min || self.waiting.0.len() >= REORDERED_MIN;
-        if is_crowded && self.crowd.is_none() && host.parking().is_some() {
+        let is_crowded = is_excess || count.max(self.waiting.0.len()) >= PARKED_MIN;
+        if is_crowded && self.crowd.is_none() && is_ranked {
             self.become_crowd(host);
         }
         self.distinct = self.distinct.min(count);
         let is_due = count >= (2 * self.distinct).max(if has_parked { PARKED_MIN } else { MERGED_MIN });
-        if is_excess
-            || is_due && (count >= REORDERED_MIN || self.crowd.is_some() || !self.may_tie(automaton, host))
-        {
+        if is_excess || is_due && (is_ranked || count >= REORDERED_MIN || !self.may_tie(automaton, host)) {
             self.merge(host, now);
         }
         if let (Some(crowd), Some(parking)) = (&mut self.crowd, host.parking())
@@ -339,12 +354,17 @@ impl<T: Clone + Default> Run<T> {
         time: i64,
         ended: &mut Queue<Attempt<T>>,
     ) -> Result<()> {
-        match &mut self.crowd {
-            Some(crowd) => crowd.admit(host, ended, &mut self.waiting, &mut self.open),
-            None => ended.0.drain(..).for_each(|one| self.waiting.push(one)),
+        if let Some(crowd) = &mut self.crowd {
+            crowd.admit(host, ended, &mut self.waiting, &mut self.open);
+        } else if let Some(parking) = host.parking().filter(|_| automaton.is_ambiguous) {
+            // Few wait, or this would be a crowd.
+            ended.0.retain(|one| self.waiting.0.iter().all(|earlier| earlier.position != one.position));
+            firsts(parking, ended).for_each(|one| self.waiting.push(one));
+        } else {
+            ended.0.drain(..).for_each(|one| self.waiting.push(one));
         }
         while (automaton.skip == Skip::Nothing || self.waiting.first_position() <= self.first_open().0)
-            && let Some(Attempt { position, trail, .. }) = self.waiting.pop()
+            && let Some(Attempt { position, trail, .. }) = self.next_match(automaton, host)
         {
             let resume_at = match automaton.skip {
                 Skip::Nothing => None,
@@ -356,6 +376,15 @@ impl<T: Clone + Default> Run<T> {
             resume_at.into_iter().for_each(|position| self.discard_before(host, position));
         }
         Ok(())
+    }
+
+    /// Of the earliest start's matches, takes the one that ended first. It would have been emitted first, had it not waited.
+    #[inline]
+    fn next_match(&mut self, automaton: &Automaton, host: &mut impl Host<Trail = T>) -> Option<Attempt<T>> {
+        if self.waiting.0.len() > 1 && automaton.skip != Skip::Nothing && !automaton.matches_at_deadlines {
+            self.waiting.prefer(|one| host.skip_target(&one.trail, None).ok());
+        }
+        self.waiting.pop()
     }
 
     fn discard_before(&mut self, host: &mut impl Host<Trail = T>, position: u64) {

@@ -23,7 +23,8 @@ pub struct Match<T> {
     pub pattern: String,
     /// The version of its [`PatternUpdate`], or else zero.
     pub version: u64,
-    /// The time of the event or deadline that has settled it.
+    /// The time of the event or deadline that has settled it. At the end of the input, that of the task's latest event, or
+    /// the earliest time that is not late.
     pub timestamp_ms: i64,
     /// The steps that have events, in the pattern's order.
     pub steps: Vec<(String, Vec<T>)>,
@@ -161,7 +162,7 @@ impl<'a, T> Earlier<'a, T> {
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Buffer<T> {
     pub version: u64,
-    pub fingerprint: u64,
+    fingerprint: u64,
     position: u64,
     run: Run<Trail>,
     store: Store<T>,
@@ -189,12 +190,36 @@ impl<T: Clone> Buffer<T> {
         }
     }
 
+    /// Refuses a pattern that differs from the one that it was made for.
+    pub fn check<C>(&self, pattern: &Compiled<C>) -> Result<()> {
+        if self.fingerprint == pattern.fingerprint {
+            return Ok(());
+        }
+        Err(Error::configuration(format!("pattern '{}' has changed since the snapshot", pattern.name))
+            .with_remedy("run the original, or give the operator another uid"))
+    }
+
     pub fn is_empty(&self) -> bool {
         self.run.first_position().is_none()
     }
 
     pub fn deadline<C>(&self, pattern: &Compiled<C>) -> Option<i64> {
         self.run.deadline(&pattern.automaton)
+    }
+
+    pub fn has_waiting(&self) -> bool {
+        self.run.has_waiting()
+    }
+
+    /// As [`Run::finish`].
+    pub fn finish<C: Condition<T>>(
+        &mut self,
+        pattern: &Compiled<C>,
+        time: i64,
+        found: &mut Found<T>,
+    ) -> Result<()> {
+        let mut host = Offer { pattern, store: &mut self.store, found, event: None, time };
+        self.run.finish(&pattern.automaton, &mut host, time)
     }
 
     /// Advances to a time, and offers the events of that time.

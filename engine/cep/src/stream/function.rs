@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flott_dataflow::batch::Record;
+use flott_dataflow::element::MAX_WATERMARK;
 use flott_dataflow::key::Key;
 use flott_dataflow::operator::OutputTag;
 use flott_dataflow::operators::broadcast::KeyedReadOnlyContext;
 use flott_dataflow::operators::keyed_process::{KeyedContext, KeyedProcessFunction};
+use flott_dataflow::operators::list_state::{ListStateHandle, SnapshotContext};
 use flott_dataflow::operators::open::OpenContext;
 use flott_dataflow::state::{KeyedScope, TimeDomain, Timer, ValueState};
 use flott_schema::{Error, Result};
@@ -29,6 +31,10 @@ pub(super) trait Context<T>: KeyedScope {
     /// The time of the record, and the time up to which events were processed.
     fn times(&self, domain: TimeDomain) -> (Option<i64>, i64);
     fn wake_at(&mut self, domain: TimeDomain, time: i64);
+    /// Sets or deletes the timer for the end of the input.
+    fn wake_at_end(&mut self, is_wanted: bool);
+    /// Gives further matches this time, or the earliest that is not late. Returns it.
+    fn emit_at(&mut self, time: i64) -> i64;
     fn emit(&mut self, found: Match<T>);
     fn divert<S: 'static>(&mut self, tag: &OutputTag<S>, record: S);
 }
@@ -52,6 +58,18 @@ macro_rules! context {
                     TimeDomain::Event => self.register_event_timer(time),
                     TimeDomain::Processing => self.register_processing_timer(time),
                 }
+            }
+
+            fn wake_at_end(&mut self, is_wanted: bool) {
+                if is_wanted {
+                    self.register_event_timer(MAX_WATERMARK);
+                } else {
+                    self.delete_event_timer(MAX_WATERMARK);
+                }
+            }
+
+            fn emit_at(&mut self, time: i64) -> i64 {
+                self.retime(time)
             }
 
             fn emit(&mut self, found: Match<T>) {
@@ -90,6 +108,9 @@ pub(crate) struct Finder<T, C> {
     pub late: OutputTag<T>,
     pub timed_out: Option<OutputTag<Match<T>>>,
     state: ValueState<Held<T>>,
+    /// The time of the latest event, which the matches get that wait until the input ends.
+    latest: i64,
+    saved_latest: ListStateHandle<i64>,
 }
 
 impl<T: Record, C: Condition<T>> Finder<T, C> {
@@ -102,6 +123,8 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
             late: OutputTag::new("cep.late"),
             timed_out: None,
             state: ValueState::default(),
+            latest: i64::MIN,
+            saved_latest: ListStateHandle::default(),
         }
     }
 
@@ -111,7 +134,13 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
     }
 
     pub(super) fn register(&mut self, ctx: &mut OpenContext<'_>) -> Result<()> {
-        ctx.value_state(STATE).map(|state| self.state = state)
+        (self.state, self.saved_latest) = (ctx.value_state(STATE)?, ctx.union_list_state("cep.latest")?);
+        self.latest = self.saved_latest.restored(ctx)?.into_iter().max().unwrap_or(i64::MIN);
+        Ok(())
+    }
+
+    pub(super) fn save(&self, ctx: &mut SnapshotContext<'_>) -> Result<()> {
+        self.saved_latest.set(ctx, [&self.latest])
     }
 
     fn load(&self, ctx: &mut impl KeyedScope) -> Held<T> {
@@ -128,7 +157,7 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
         }
     }
 
-    pub(super) fn on_event(&self, event: T, ctx: &mut impl Context<T>) -> Result<()> {
+    pub(super) fn on_event(&mut self, event: T, ctx: &mut impl Context<T>) -> Result<()> {
         let (Some(time), watermark) = ctx.times(self.domain) else {
             return Err(Error::user(
                 "a pattern in event time has met a record without a timestamp; assign timestamps and watermarks, \
@@ -136,6 +165,7 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
             ));
         };
         let mut held = self.load(ctx);
+        self.latest = self.latest.max(time);
         match self.domain {
             TimeDomain::Processing => self.offer(&mut held, time, &[event], ctx)?,
             TimeDomain::Event if time <= watermark.max(held.time) => ctx.divert(&self.late, event),
@@ -157,13 +187,48 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
         if let Some(order) = &self.ties {
             events.sort_by(|one, other| order(one, other));
         }
-        self.offer(&mut held, time, &events, ctx)?;
+        if time < MAX_WATERMARK {
+            self.offer(&mut held, time, &events, ctx)?;
+        } else {
+            self.finish(&mut held, &events, ctx)?;
+        }
         self.store(ctx, held);
         Ok(())
     }
 
+    /// Emits the matches that still wait at the end of the input. `events` have the last of all times.
+    fn finish(&self, held: &mut Held<T>, events: &[T], ctx: &mut impl Context<T>) -> Result<()> {
+        let last = held.time;
+        if self.domain == TimeDomain::Event {
+            self.offer(held, MAX_WATERMARK, events, ctx)?;
+        }
+        // A drained job may be restarted.
+        held.time = last;
+        let time = ctx.emit_at(self.latest.max(last));
+        let mut found =
+            Found { matches: Vec::new(), timed_out: None, excess: None, scratch: Scratch::default() };
+        for pattern in &self.patterns {
+            let is_due = |buffer: &&mut Buffer<T>| buffer.version == pattern.version && buffer.has_waiting();
+            if let Some(buffer) = held.buffers.get_mut(&pattern.name).filter(is_due) {
+                buffer.check(pattern)?;
+                buffer.finish(pattern, time, &mut found)?;
+                held.buffers.remove(&pattern.name);
+            }
+        }
+        found.matches.into_iter().for_each(|one| ctx.emit(one));
+        Ok(())
+    }
+
+    /// Whether a match waits that no deadline may release before the input ends.
+    fn waits_for_end(&self, held: &Held<T>) -> bool {
+        held.buffers.values().any(Buffer::has_waiting)
+            && (self.domain == TimeDomain::Processing
+                || self.patterns.iter().any(|pattern| !pattern.automaton.has_deadlines()))
+    }
+
     fn offer(&self, held: &mut Held<T>, time: i64, events: &[T], ctx: &mut impl Context<T>) -> Result<()> {
         held.time = held.time.max(time);
+        let waited = self.waits_for_end(held);
         // An update visits no key, so each drops the partial matches of removed and replaced patterns here.
         held.buffers.retain(|name, buffer| {
             let place = self.patterns.binary_search_by(|pattern| pattern.name.cmp(name));
@@ -177,13 +242,7 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
                 Some(buffer) => (true, buffer),
                 None => (false, &mut fresh),
             };
-            if buffer.fingerprint != pattern.fingerprint {
-                return Err(Error::configuration(format!(
-                    "pattern '{}' has changed since the snapshot",
-                    pattern.name
-                ))
-                .with_remedy("run the original, or give the operator another uid"));
-            }
+            buffer.check(pattern)?;
             let before = buffer.deadline(pattern);
             let result = buffer.offer(pattern, (held.time, events), &self.limits, &mut found);
             result.map_err(|error| found.excess.take().map_or(error, |excess| self.refusal(excess, ctx)))?;
@@ -195,6 +254,11 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
                 (false, false) => _ = held.buffers.insert(pattern.name.clone(), fresh),
                 _ => {}
             }
+        }
+        // It is set at each event, since the snapshots of 0.1.2 lack it.
+        let waits = self.waits_for_end(held);
+        if time < MAX_WATERMARK && (waited || waits) {
+            ctx.wake_at_end(waits);
         }
         found.matches.into_iter().for_each(|one| ctx.emit(one));
         if let Some((tag, partials)) = self.timed_out.as_ref().zip(found.timed_out) {
@@ -224,5 +288,9 @@ impl<K: Key, T: Record, C: Condition<T>> KeyedProcessFunction<K, T, Match<T>> fo
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut KeyedContext<'_, K, Match<T>>) -> Result<()> {
         self.on_time(timer.timestamp_ms, ctx)
+    }
+
+    fn snapshot(&mut self, ctx: &mut SnapshotContext<'_>) -> Result<()> {
+        self.save(ctx)
     }
 }

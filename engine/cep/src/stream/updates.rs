@@ -8,6 +8,7 @@ use flott_dataflow::operator::OutputTag;
 use flott_dataflow::operators::broadcast::{
     BroadcastMap, BroadcastState, KeyedBroadcastContext, KeyedBroadcastProcessFunction, KeyedReadOnlyContext,
 };
+use flott_dataflow::operators::list_state::SnapshotContext;
 use flott_dataflow::operators::open::OpenContext;
 use flott_dataflow::state::Timer;
 use flott_schema::{Error, Result};
@@ -100,6 +101,10 @@ impl<K: Key, T: Record, C: Condition<T> + Record>
     fn on_timer(&mut self, timer: Timer, ctx: &mut KeyedReadOnlyContext<'_, K, Match<T>>) -> Result<()> {
         self.load(ctx.broadcast_state(&self.state)?)?;
         self.finder.on_time(timer.timestamp_ms, ctx)
+    }
+
+    fn snapshot(&mut self, ctx: &mut SnapshotContext<'_>) -> Result<()> {
+        self.finder.save(ctx)
     }
 
     fn process_broadcast(

@@ -43,6 +43,30 @@ fn a_missing_event_matches_when_the_clock_passes_the_deadline() {
 }
 
 #[test]
+fn the_end_of_the_input_releases_the_matches_that_wait() {
+    // The first `a` waits for a `c` forever.
+    let end = Pattern::begin("a").when(is('a')).next("b").one_or_more().consecutive().next("c");
+    let is_end =
+        |event: &Event, earlier: &Earlier<Event>| event.1 == 'c' && earlier.first("a").unwrap().2 > 1;
+    for (domain, watermark, time) in
+        [(TimeDomain::Event, 0, 8), (TimeDomain::Event, 50, 51), (TimeDomain::Processing, 50, 51)]
+    {
+        let mut finder = finder(&end.clone().when_after(is_end).after_match(AfterMatch::SkipToNext));
+        finder.domain = domain;
+        let mut rig = rig(&finder, &state());
+        rig.push_all("aabcac".chars().zip(1..).map(|(letter, time)| ((0, letter, time), time))).unwrap();
+        rig.push((1, 'x', 8), 8).unwrap();
+        let (kind, snapshot) = (MemoryKind::AllRows, rig.watermark(7).and_then(|_| rig.snapshot(1)).unwrap());
+        assert!(taken(&mut rig).is_empty());
+        rig = super::rig(&finder, &MemoryState::restored_from(&[snapshot], kind, 0, 1, 128));
+        rig.watermark(watermark).unwrap();
+        rig.end().unwrap();
+        let found = Vec::from_iter(rig.take_records().iter().map(|one| (show(one), one.timestamp_ms)));
+        assert_eq!(found, [(".abc".into(), time)], "{domain:?}");
+    }
+}
+
+#[test]
 fn each_negation_at_the_end_counts() {
     assert_eq!(matches(&unanswered().not_followed_by("c").when(is('c')), "abacad"), ["....a"]);
 }

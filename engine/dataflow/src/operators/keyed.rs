@@ -9,7 +9,7 @@ use crate::context::OperatorContext;
 use crate::element::Signal;
 use crate::key::{Key, KeySelector, hash_keys};
 use crate::operator::Collector;
-use crate::operators::keyed_context::KeyedContext;
+use crate::operators::keyed_context::{KeyedContext, Watermarks};
 use crate::operators::open::OpenContext;
 use crate::stage::Flow;
 use crate::state::{KeyedState, TimeDomain, Timer};
@@ -18,7 +18,7 @@ use crate::state::{KeyedState, TimeDomain, Timer};
 pub(super) struct KeyedCore<K> {
     state: KeyedState<K>,
     ctx: OperatorContext,
-    watermark_ms: i64,
+    watermarks: Watermarks,
     hashes: Vec<u64>,
     pause: Pause,
 }
@@ -44,7 +44,7 @@ impl<K: Key> KeyedCore<K> {
         KeyedCore {
             state: KeyedState::default(),
             ctx: ctx.clone(),
-            watermark_ms: i64::MIN,
+            watermarks: Watermarks { input_ms: i64::MIN, output_ms: i64::MIN },
             hashes: Vec::new(),
             pause: Pause::No,
         }
@@ -84,7 +84,7 @@ impl<K: Key> KeyedCore<K> {
     }
 
     pub fn watermark_ms(&self) -> i64 {
-        self.watermark_ms
+        self.watermarks.input_ms
     }
 
     pub fn now_ms(&self) -> i64 {
@@ -113,7 +113,7 @@ impl<K: Key> KeyedCore<K> {
                 self.state.enter(self.hashes[index], selector.key(&record).borrow())
             };
             out.set_timestamp(timestamp);
-            visit(record, KeyedContext::new(slot, &mut self.state, out, self.watermark_ms, now_ms))?;
+            visit(record, KeyedContext::new(slot, &mut self.state, out, self.watermarks, now_ms))?;
             self.state.leave(slot);
         }
         self.state.end();
@@ -146,7 +146,7 @@ impl<K: Key> KeyedCore<K> {
             let Some((timer, slot)) = self.state.pop_timer(domain, until_ms)? else { break };
             self.state.load_due(slot, domain, until_ms)?;
             out.set_timestamp(if domain == TimeDomain::Event { timer.timestamp_ms } else { NO_TIMESTAMP });
-            on_timer(timer, KeyedContext::new(slot, &mut self.state, out, self.watermark_ms, now_ms))?;
+            on_timer(timer, KeyedContext::new(slot, &mut self.state, out, self.watermarks, now_ms))?;
             self.state.leave(slot);
         }
         self.state.end();
@@ -162,10 +162,11 @@ impl<K: Key> KeyedCore<K> {
         on_timer: impl FnMut(Timer, KeyedContext<'_, K, O>) -> Result<()>,
     ) -> Result<Flow> {
         if let Signal::Watermark(watermark) = signal {
-            self.watermark_ms = watermark;
+            self.watermarks.input_ms = watermark;
             if self.fire(TimeDomain::Event, watermark, self.now_ms(), out, on_timer)? == Flow::Again {
                 return Ok(Flow::Again);
             }
+            self.watermarks.output_ms = watermark;
         }
         if signal == Signal::EndOfInput {
             // A finished task is no longer polled.

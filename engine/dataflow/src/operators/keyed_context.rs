@@ -10,8 +10,15 @@ pub struct KeyedContext<'a, K, O> {
     slot: u32,
     state: &'a mut KeyedState<K>,
     out: &'a mut Collector<O>,
-    watermark_ms: i64,
+    watermarks: Watermarks,
     now_ms: i64,
+}
+
+/// The watermark of an operator's input, and that of its output. They differ while timers fire.
+#[derive(Clone, Copy)]
+pub(crate) struct Watermarks {
+    pub input_ms: i64,
+    pub output_ms: i64,
 }
 
 impl<K: Key, O> KeyedScope for KeyedContext<'_, K, O> {
@@ -26,10 +33,10 @@ impl<'a, K: Key, O: 'static> KeyedContext<'a, K, O> {
         slot: u32,
         state: &'a mut KeyedState<K>,
         out: &'a mut Collector<O>,
-        watermark_ms: i64,
+        watermarks: Watermarks,
         now_ms: i64,
     ) -> Self {
-        KeyedContext { slot, state, out, watermark_ms, now_ms }
+        KeyedContext { slot, state, out, watermarks, now_ms }
     }
 
     /// The key of the record or timer.
@@ -55,7 +62,14 @@ impl<'a, K: Key, O: 'static> KeyedContext<'a, K, O> {
 
     /// The watermark; `i64::MIN` before the first.
     pub fn watermark(&self) -> i64 {
-        self.watermark_ms
+        self.watermarks.input_ms
+    }
+
+    /// Gives further records this timestamp, or the earliest that is not late. Returns it.
+    #[doc(hidden)]
+    pub fn retime(&mut self, timestamp_ms: i64) -> i64 {
+        self.out.set_timestamp(timestamp_ms.max(self.watermarks.output_ms.saturating_add(1)));
+        self.out.timestamp()
     }
 
     /// Processing time, epoch milliseconds.

@@ -6,11 +6,12 @@
 use flott_cep::engine::Run;
 use flott_dataflow::codec::{encode_value, take_value};
 use flott_dataflow::context::OperatorContext;
+use flott_schema::key_group::KeyGroupRange;
 use flott_schema::{Error, Result};
 use hashbrown::HashMap;
 
 use super::log::{Log, Trail};
-use crate::state::{Budget, KeyList, RecordTable};
+use crate::state::{Budget, KeyList, Listing, RecordTable};
 
 const VERSION: u8 = 1;
 const RESIDENT_BYTES_MIN: usize = if cfg!(test) { 1 << 10 } else { 8 << 10 };
@@ -102,6 +103,20 @@ impl KeyStates {
         self.table.fetch().map(|()| (slots, self.table.slots().end))
     }
 
+    /// Begins a listing of all keys.
+    pub fn list(&mut self, key_groups: KeyGroupRange) -> Result<Listing> {
+        let mut listing = self.table.list(key_groups)?;
+        let mut large =
+            Vec::from_iter(self.residents.iter().filter(|(_, resident)| resident.state.run.has_waiting()));
+        large.sort_unstable_by_key(|(key, _)| *key);
+        large.into_iter().for_each(|(key, resident)| _ = listing.push(resident.group, key, resident.bytes));
+        Ok(listing)
+    }
+
+    pub fn next_page(&self, listing: &mut Listing) -> Result<Option<KeyList>> {
+        self.table.next_page(listing)
+    }
+
     /// The key group and key of a slot.
     pub fn key(&self, slot: u32) -> (u16, &[u8]) {
         let (group, key, _) = self.table.get(slot);
@@ -118,6 +133,14 @@ impl KeyStates {
         }
         let mut state = self.spare.take().unwrap_or_default();
         state.read(value).map(|()| state)
+    }
+
+    /// Takes a key in which a match waits. Any other stays unchanged.
+    pub fn take_if_waiting(&mut self, slot: u32) -> Result<Option<KeyState>> {
+        if self.residents.get(self.key(slot).1).is_some_and(|resident| !resident.state.run.has_waiting()) {
+            return Ok(None);
+        }
+        Ok(Some(self.take(slot)?).filter(|state| state.run.has_waiting()))
     }
 
     pub fn put(&mut self, slot: u32, mut state: KeyState) -> Result<()> {

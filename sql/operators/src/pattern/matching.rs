@@ -104,6 +104,20 @@ impl Matcher {
         state.run.advance(automaton, &mut host, time, scratch)
     }
 
+    /// Ends all partial matches, and emits the matches that waited for them.
+    pub fn finish(
+        &mut self,
+        key: &[u8],
+        state: &mut KeyState,
+        time: i64,
+        out: &mut ColumnarOutput<'_>,
+    ) -> Result<()> {
+        let Matcher { spec, automaton, loops, batches, buffer, .. } = self;
+        let mut host =
+            Key { spec, automaton, loops, key, log: &state.log, answers: &[], batches, buffer, out };
+        state.run.finish(automaton, &mut host, time)
+    }
+
     /// Wakes the partial matches that the last row of the log may move.
     #[inline]
     pub fn wake(&mut self, key: &[u8], state: &mut KeyState, out: &mut ColumnarOutput<'_>) {
@@ -346,9 +360,12 @@ impl Host for Key<'_, '_> {
 }
 
 impl Parking<Trail> for Key<'_, '_> {
-    /// Of those that end together, the one whose earlier variables have fewer rows.
+    /// Of those that end together, the one whose earlier variables have more rows, as Flink usually chooses.
     fn rank(&self, one: &Trail, other: &Trail) -> Ordering {
-        (one.end, &one.starts).cmp(&(other.end, &other.starts))
+        let ends =
+            |trail: &Trail, variable: usize| trail.starts.get(variable + 1).copied().unwrap_or(trail.end);
+        let by_variable = (0..self.automaton.names().len()).map(|at| ends(other, at).cmp(&ends(one, at)));
+        by_variable.fold(one.end.cmp(&other.end), Ordering::then)
     }
 
     fn terms(&self, state: usize, trail: &Trail) -> Option<Terms> {

@@ -12,7 +12,7 @@ use super::sorter::{Sorter, Waiting};
 use super::spec::{Recognize, Timing};
 use crate::row::token::{NULL, items, put_bytes, put_int};
 use crate::row::{Encoder, times};
-use crate::state::{Clock, KeyList, Keys, RowsByKey, TimeLog, Ttl};
+use crate::state::{Clock, KeyList, Keys, Listing, Maxima, RowsByKey, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// A timer that only frees state is late by up to this, so that many keys share a chunk of timers.
@@ -32,6 +32,11 @@ struct Recognizing {
     lease: Lease,
     /// No timer is earlier.
     next_timer: i64,
+    /// The time of the matches that wait until the input ends: that of the latest row, or the first that is not late.
+    end_time: i64,
+    saved_end_time: Maxima,
+    /// The keys that are still to be visited at the end of the input.
+    unfinished: Option<Listing>,
 }
 
 impl Spec for Recognize {
@@ -39,6 +44,9 @@ impl Spec for Recognize {
         let mut timers = TimeLog::bundling(ctx, "matches.timers")?;
         // The states of a page of keys are in memory together.
         timers.page_bytes = 32 << 10;
+        let clock = Clock::open(ctx)?;
+        let mut end_time = clock.not_late(i64::MIN);
+        let saved_end_time = Maxima::open(ctx, "matches.end".into(), std::slice::from_mut(&mut end_time))?;
         Ok(Box::new(Recognizing {
             ctx: ctx.clone(),
             matcher: Matcher::new(self)?,
@@ -46,9 +54,12 @@ impl Spec for Recognize {
             due: Vec::new(),
             states: KeyStates::open(ctx, self.back())?,
             timers,
-            clock: Clock::open(ctx)?,
+            clock,
             lease: ctx.lease(),
             next_timer: i64::MIN,
+            end_time,
+            saved_end_time,
+            unfinished: None,
         }))
     }
 }
@@ -58,14 +69,15 @@ impl Recognizing {
         self.matcher.spec.timing == Timing::Processing
     }
 
-    /// A step of the work up to a time: first all rows, and then the deadlines.
+    /// A step of the work up to a time: first all rows, then the deadlines, and then the end of the input.
     fn work(&mut self, until: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         self.matcher.set_clock(self.ctx.task.now_ms());
         let mut due = std::mem::take(&mut self.due);
         self.sorter.take(if self.is_by_clock() { i64::MAX } else { until }, &mut due)?;
-        if !due.is_empty() {
+        if let Some(latest) = due.iter().map(|(_, row)| row.time).max() {
+            (self.end_time, self.unfinished) = (self.end_time.max(latest), None);
             self.offer(&due, out)?;
-        } else if !self.expire(until, out)? {
+        } else if !(self.expire(until, out)? || until == MAX_WATERMARK && self.finish(out)?) {
             self.due = due;
             return Ok(false);
         }
@@ -138,6 +150,25 @@ impl Recognizing {
             state.timer.take_if(|timer| *timer <= until);
             self.matcher.advance(self.states.key(slot).1, &mut state, until, out)?;
             self.put(slot, state)?;
+        }
+        Ok(true)
+    }
+
+    /// Emits the matches of some keys that wait for partial matches without a deadline. Returns `false` if no key is left.
+    fn finish(&mut self, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        if self.matcher.automaton.has_deadlines() {
+            return Ok(false);
+        }
+        let listing = match &mut self.unfinished {
+            Some(listing) => listing,
+            none => none.insert(self.states.list(self.ctx.task.key_groups())?),
+        };
+        let Some(keys) = self.states.next_page(listing)? else { return Ok(false) };
+        for slot in 0..self.states.begin(&keys)?.1 {
+            if let Some(mut state) = self.states.take_if_waiting(slot)? {
+                self.matcher.finish(self.states.key(slot).1, &mut state, self.end_time, out)?;
+                self.put(slot, state)?;
+            }
         }
         Ok(true)
     }
@@ -219,6 +250,9 @@ impl Stateful for Recognizing {
 
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         if !self.is_by_clock() {
+            if watermark < MAX_WATERMARK {
+                self.end_time = self.end_time.max(watermark + 1);
+            }
             // At once, so that no row slips before those already matched after a snapshot between two steps.
             self.clock.advance(watermark);
         } else if watermark < MAX_WATERMARK {
@@ -231,6 +265,9 @@ impl Stateful for Recognizing {
         self.sorter.freeze()?;
         self.states.freeze()?;
         self.timers.freeze()?;
+        if !self.matcher.automaton.has_deadlines() {
+            self.saved_end_time.save(&[self.end_time])?;
+        }
         self.clock.freeze()
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flott_cep::{AfterMatch, Limits, Pattern};
 use flott_dataflow::columnar::ChangeBatch;
-use flott_dataflow::element::Signal;
+use flott_dataflow::element::{MAX_WATERMARK, Signal};
 use flott_schema::Result;
 use flott_types::Type;
 
@@ -88,6 +88,62 @@ fn matches_survive_disorder_restores_and_spills() {
     }
 }
 
+/// `A B*? C`, where `C` has a larger value than `A`.
+fn rises(after_match: AfterMatch) -> Recognize {
+    let (mut spec, first) = (spec(), Row::Of { variables: 1, is_from_last: false, offset: 0, back: 0 });
+    let reluctant =
+        Pattern::begin("A").next("B").one_or_more().optional().consecutive().next("C").when_condition(0);
+    spec.pattern = reluctant.after_match(after_match);
+    let both = [Row::Current, first].map(|row| Typed::Column(Layout::Integer, row, 1));
+    let operands = vec![(Operand::Column(first, 1), Type::BigInt)];
+    let typed = Some(Typed::Compare(Box::new(both), Greater, false));
+    spec.conditions = vec![(2, Formula { operands, program: Arc::new(Unchanged), typed })];
+    spec.measures.operands[1].0 =
+        Operand::Column(Row::Of { variables: 4, is_from_last: true, offset: 0, back: 0 }, 0);
+    spec
+}
+
+#[test]
+fn the_end_of_the_input_releases_the_shortest_matches_of_every_key() {
+    for seed in 0..18 {
+        let (mut random, skips_past) = (Random(seed), seed % 2 == 0);
+        // A hot key, keys of some rows, and keys that the table can pack.
+        let key = |random: &mut Random| [0, random.below(20), random.below(300)][random.below(3)];
+        let rows = Vec::from_iter((0..1500).map(|time| (key(&mut random), time, random.below(1000))));
+        let (mut wanted, mut resume_at) = (Vec::new(), [0; 300]);
+        for &(key, start, value) in &rows {
+            let end = rows[start..].iter().find(|row| row.0 == key && row.2 > value);
+            let Some(&(_, end, _)) = end.filter(|_| start >= resume_at[key]) else { continue };
+            wanted.push(format!("+I {key} {start} {end}"));
+            resume_at[key] = if skips_past { end + 1 } else { 0 };
+        }
+        let spec = rises(if skips_past { AfterMatch::SkipPastLast } else { AfterMatch::SkipToNext });
+        let (mut driven, mut found) =
+            (Driven::new(spec, BACKENDS[seed as usize % 3], Ttl::default()), Vec::new());
+        for part in rows.chunks(50) {
+            let lines = part.iter().map(|(key, time, value)| format!("+I {key} {time} {value}"));
+            found.extend(driven.push(0, &Vec::from_iter(lines)));
+            found.extend(driven.signal(Signal::Watermark(part[random.below(50)].1 as i64)));
+            match random.below(8) {
+                0 => driven.restore(),
+                1 => _ = driven.snapshot(),
+                _ => {}
+            }
+        }
+        found.extend(driven.signal(Signal::Watermark(10_000)));
+        assert!(found.len() + 20 < wanted.len(), "too few matches wait");
+        if seed % 4 < 2 {
+            driven.restore();
+        }
+        found.extend(driven.signal(Signal::Watermark(MAX_WATERMARK)));
+        driven.restore();
+        found.extend(driven.signal(Signal::Watermark(MAX_WATERMARK)));
+        found.sort();
+        wanted.sort();
+        assert_eq!(found, wanted, "seed {seed}");
+    }
+}
+
 #[test]
 fn each_start_of_a_crowded_key_gets_its_shortest_match() {
     for seed in 0..12 {
@@ -111,16 +167,8 @@ fn each_start_of_a_crowded_key_gets_its_shortest_match() {
             wanted.push(format!("+I 0 {start} {end}"));
             resume_at = if skips_past { end + 1 } else { 0 };
         }
-        let (mut spec, first) = (spec(), Row::Of { variables: 1, is_from_last: false, offset: 0, back: 0 });
-        let reluctant =
-            Pattern::begin("A").next("B").one_or_more().optional().consecutive().next("C").when_condition(0);
-        spec.pattern = reluctant.within(Duration::from_millis(within as u64)).after_match(after_match);
-        let both = [Row::Current, first].map(|row| Typed::Column(Layout::Integer, row, 1));
-        let operands = vec![(Operand::Column(first, 1), Type::BigInt)];
-        let typed = Some(Typed::Compare(Box::new(both), Greater, false));
-        spec.conditions = vec![(2, Formula { operands, program: Arc::new(Unchanged), typed })];
-        spec.measures.operands[1].0 =
-            Operand::Column(Row::Of { variables: 4, is_from_last: true, offset: 0, back: 0 }, 0);
+        let mut spec = rises(after_match);
+        spec.pattern = spec.pattern.within(Duration::from_millis(within as u64));
         spec.limits.partial_matches = 300;
         let (mut driven, mut found) =
             (Driven::new(spec, BACKENDS[seed as usize % 3], Ttl::default()), Vec::new());

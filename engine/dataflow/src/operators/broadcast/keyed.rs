@@ -71,6 +71,12 @@ impl<'a, K: Key, O: 'static> KeyedReadOnlyContext<'a, K, O> {
         self.inner.key()
     }
 
+    /// As [`KeyedContext::retime`].
+    #[doc(hidden)]
+    pub fn retime(&mut self, timestamp_ms: i64) -> i64 {
+        self.inner.retime(timestamp_ms)
+    }
+
     /// Schedules `on_timer` for the current key when the watermark reaches `timestamp_ms`.
     pub fn register_event_timer(&mut self, timestamp_ms: i64) {
         self.inner.register_event_timer(timestamp_ms);

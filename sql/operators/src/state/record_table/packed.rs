@@ -232,13 +232,17 @@ impl Packed {
         Ok(())
     }
 
+    pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
+        self.chunks.iter().flat_map(Chunk::rows).map(|(_, row)| row)
+    }
+
     /// Empties the rows of some key groups and keys.
     pub fn delete(
         &mut self,
         hasher: &DefaultHashBuilder,
         is_deleted: impl Fn(u16, &[u8]) -> bool,
     ) -> Result<()> {
-        if !self.chunks.iter().flat_map(Chunk::rows).any(|(_, row)| is_deleted(row.group, row.key)) {
+        if !self.rows().any(|row| is_deleted(row.group, row.key)) {
             return Ok(());
         }
         self.retain(hasher, |row, _| {
