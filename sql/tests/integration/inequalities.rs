@@ -173,6 +173,20 @@ fn a_subquery_over_the_rows_up_to_a_value_is_one_pass() {
 }
 
 #[test]
+fn a_subquery_over_a_band_of_time_is_one_pass_on_streams() {
+    let queries = [
+        "SELECT id, (SELECT COUNT(*) FROM e WHERE k = a.k AND ts <= a.ts AND ts > a.ts - INTERVAL '7' SECOND) FROM e a",
+        "SELECT id, (SELECT MAX(x) - AVG(y) FROM e WHERE k = a.k AND ts < a.ts AND ts >= a.ts - INTERVAL '2.1' SECOND) FROM t a",
+        "SELECT g, (SELECT SUM(x) FROM e WHERE k = a.c AND ts BETWEEN a.latest - INTERVAL '30' SECOND AND a.latest - INTERVAL '9' SECOND)
+         FROM u a",
+        "SELECT g, (SELECT MIN(x) FROM e WHERE k = a.c AND ts BETWEEN a.latest - INTERVAL '9' SECOND AND a.latest + INTERVAL '1' SECOND)
+         FROM u a",
+        "SELECT id FROM t a WHERE 9 > (SELECT COUNT(x) FROM e WHERE k = a.k AND ts > a.ts AND ts <= a.ts + INTERVAL '3' SECOND)",
+    ];
+    same_as_without_rules(&queries, "Over(", &[&FOUR_TASKS, &SMALL_BUDGET]);
+}
+
+#[test]
 fn a_rank_with_a_limit_keeps_its_ties() {
     let ranks = [
         ("t", "RANK() OVER (PARTITION BY k ORDER BY x DESC)", "r <= 3"),

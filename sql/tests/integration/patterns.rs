@@ -52,6 +52,10 @@ fn a_row_is_not_tested_against_partial_matches_that_it_cannot_move() {
             "C.i AS n PATTERN (A B*? C) DEFINE C AS CAST(C.i AS STRING) = CAST(A.i AS STRING) || '0'".into(),
             "300 | 451500",
         ),
+        (
+            "C.i - A.i AS n PATTERN (A B*? C) DEFINE C AS TIMESTAMPDIFF(SECOND, C.ts, A.ts) = -2 AND 9 / C.i = 0".into(),
+            "1000 | 2000000",
+        ),
         // One row tells nothing of any partial match.
         (
             "C.i AS n PATTERN (A B*? C) DEFINE C AS 1E0 / (C.i - 2000E0) - A.i * 1E0 = -0.999E0".into(),
@@ -65,6 +69,35 @@ fn a_row_is_not_tested_against_partial_matches_that_it_cannot_move() {
             same_rows(&[wanted.to_string()], &way.table(TABLES, &query(clauses))?[1..])
         })
     });
+}
+
+#[test]
+fn a_start_gets_its_first_match_however_long_that_waits() {
+    // The first row never matches, and holds back all others.
+    let cases = [
+        ("C.i - A.i AS n PATTERN (A B*? C) DEFINE C AS C.i > A.i + 1 AND A.i > 1", "2997 | 5994"),
+        ("C.i - A.i AS n PATTERN (A B*? C) DEFINE A AS A.i < 9, C AS C.i < 20 AND A.i > 1", "7 | 7"),
+        ("COUNT(B.*) AS n PATTERN (A B*? C*? D) DEFINE A AS A.i < 4, D AS D.i = 6 AND A.i > 1", "2 | 5"),
+        ("COUNT(B.*) AS n PATTERN (A B? C*? D) DEFINE A AS A.i < 4, D AS D.i = 6 AND A.i > 1", "2 | 2"),
+    ];
+    let setup = format!("{TABLES} RESET 'table.exec.pattern.max-partial-matches';");
+    check_all("waiting matches", &cases, |(clauses, wanted)| {
+        in_each_way(clauses, &[&BATCH, &Way { batch_rows: 200, ..TINY_BUDGET }], &|way| {
+            same_rows(&[wanted.to_string()], &way.table(&setup, &query(clauses))?[1..])
+        })
+    });
+}
+
+#[test]
+fn matches_at_the_end_of_the_input_are_not_late() {
+    let query = "WITH m AS (SELECT * FROM t MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES MATCH_ROWTIME() AS rt
+        PATTERN (A B*? C) DEFINE A AS A.i < 5, C AS C.i = A.i + 1 AND A.i > 1))
+        SELECT COUNT(*), MAX(rt) = TO_TIMESTAMP_LTZ(3000, 3)
+        FROM TABLE(TUMBLE(TABLE m, DESCRIPTOR(rt), INTERVAL '0.1' SECOND)) GROUP BY window_start, window_end";
+    in_each_way(query, &[&BATCH, &Way { batch_rows: 200, ..STREAMING }], &|way| {
+        same_rows(&["3 | TRUE".into()], &way.table(TABLES, query)?[1..])
+    })
+    .unwrap();
 }
 
 /// Prices that fall with a few jumps, so that many partial matches wait. Some are NULL, zero, NaN or infinite.
@@ -90,6 +123,10 @@ fn parked_partial_matches_end_as_if_each_were_tested() {
         (
             "A B+ C",
             "B AS CASE WHEN B.x IS NULL THEN TRUE ELSE B.x - PREV(B.x) < FIRST(B.i, 2) + 40 END IS NOT FALSE",
+        ),
+        (
+            "A B*? C",
+            "C AS TIMESTAMPDIFF(MILLISECOND, A.ts, C.ts) > A.x AND (C.ts - A.ts) SECOND > INTERVAL '0.1' SECOND",
         ),
         ("A{2} B+ C", "B AS MOD(B.i, A.i + 150) > 0 AND B.i <= SUM(A.i) + 100"),
     ];

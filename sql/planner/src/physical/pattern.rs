@@ -20,7 +20,7 @@ use super::operator::{AggregatePlan, FormulaPlan, MatchPlan, Operator};
 use super::stateless::Evaluator;
 use crate::exprs::{ExprExt, columns, intern};
 use crate::logical::{Match, Read, Rel};
-use crate::settings::PlannerSettings;
+use crate::settings::{PlannerSettings, Revision};
 use typed::{Compiler, is_null_without_row};
 
 const NAME_BYTES_MAX: usize = 80;
@@ -75,7 +75,7 @@ impl MatchPlan {
                 typed,
             })
         };
-        let mut compiler = Compiler::new(self, false);
+        let mut compiler = Compiler::new(self);
         let conditions = self.defined().zip(&self.conditions);
         let conditions = conditions
             .map(|(at, plan)| Ok((at, formula(plan, compiler.condition(plan))?)))
@@ -117,8 +117,8 @@ impl MatchPlan {
     }
 
     /// Decides which aggregates partial matches keep up to date, and which values are tried.
-    fn settle(&mut self) {
-        let mut compiler = Compiler::new(self, true);
+    fn settle(&mut self, revision: Revision) {
+        let mut compiler = Compiler::planning(self, revision);
         let is_read = |at: usize| {
             self.conditions
                 .iter()
@@ -130,7 +130,7 @@ impl MatchPlan {
             .collect();
         self.tried = compiler.tried;
         kept.into_iter().enumerate().for_each(|(cell, at)| self.aggregates[at].cell = Some(cell));
-        let mut compiler = Compiler::new(self, true);
+        let mut compiler = Compiler::planning(self, revision);
         self.conditions.iter().for_each(|plan| _ = compiler.condition(plan));
         self.tried = compiler.tried;
     }
@@ -288,7 +288,7 @@ impl Lowering<'_> {
             measures,
             is_typed: !self.settings.without_rules,
         };
-        plan.settle();
+        plan.settle(self.settings.revision);
         let shown = plan.shown(&plan.measures).into_iter().map(|name| shorten(name, NAME_BYTES_MAX));
         let names: Vec<String> = input.names[..keys].iter().cloned().chain(shown).collect();
         let types =

@@ -7,8 +7,9 @@ use flott_table::aggregate::Function;
 use flott_table::pattern::{Arithmetic, Layout, Operand, Row, Typed};
 use flott_types::Type;
 
-use crate::exprs::{ExprExt, columns, predicate, rejects_nulls};
+use crate::exprs::{ExprExt, columns, fixed_unit_ms, predicate, rejects_nulls};
 use crate::physical::operator::{AggregatePlan, FormulaPlan, MatchPlan};
+use crate::settings::Revision;
 
 /// Up to this power of ten, a `DOUBLE` is exact.
 const EXACT_POWER_MAX: u8 = 22;
@@ -101,16 +102,39 @@ fn cast(value: Typed, from: &Type, to: &Type) -> Option<Typed> {
     }
 }
 
+/// `TIMESTAMPDIFF` of a fixed unit, for two times of one kind in milliseconds.
+fn difference(args: &[Expr], [_, from, to]: [Typed; 3], ty: &Type) -> Option<Typed> {
+    let ((Type::Timestamp(..=3), Type::Timestamp(..=3))
+    | (Type::TimestampLtz(..=3), Type::TimestampLtz(..=3))) = (&args[1].ty, &args[2].ty)
+    else {
+        return None;
+    };
+    let unit = constant(&Expr::bigint(fixed_unit_ms(&args[0])? as i64))?;
+    let ms = arithmetic("-", [(to, &Type::BigInt), (from, &Type::BigInt)], &Type::BigInt)?;
+    let ty = if *ty == Type::IntervalDayTime { &Type::BigInt } else { ty };
+    arithmetic("/", [(ms, &Type::BigInt), (unit, &Type::BigInt)], ty)
+}
+
 pub struct Compiler<'a> {
     plan: &'a MatchPlan,
     pub tried: Vec<Expr>,
     /// Whether the plan is being made, so that more values can be tried.
     may_try: bool,
+    has_differences: bool,
 }
 
 impl<'a> Compiler<'a> {
-    pub fn new(plan: &'a MatchPlan, may_try: bool) -> Self {
-        Compiler { plan, tried: plan.tried.clone(), may_try }
+    pub fn new(plan: &'a MatchPlan) -> Self {
+        Compiler { plan, tried: plan.tried.clone(), may_try: false, has_differences: true }
+    }
+
+    /// For a plan that is being made. The revision decides which values it stores.
+    pub fn planning(plan: &'a MatchPlan, revision: Revision) -> Self {
+        Compiler {
+            may_try: true,
+            has_differences: revision >= Revision::TYPES_DIFFERENCES,
+            ..Self::new(plan)
+        }
     }
 
     pub fn condition(&mut self, formula: &FormulaPlan) -> Option<Typed> {
@@ -193,6 +217,7 @@ impl<'a> Compiler<'a> {
             ("ABS", [arg]) if arg.ty == expr.ty && layout == Layout::Float => Typed::Absolute(last()?, 0),
             ("ABS", [arg]) if arg.ty == expr.ty => Typed::Absolute(last()?, exact(&expr.ty)?.1.1),
             ("CAST", [arg]) => cast(*last()?, &arg.ty, &expr.ty)?,
+            ("TIMESTAMPDIFF", _) if self.has_differences => difference(args, all.try_into().ok()?, &expr.ty)?,
             (_, [left, right]) => {
                 let [one, other]: [Typed; 2] = all.try_into().ok()?;
                 match comparison(name) {

@@ -1,5 +1,5 @@
-//! Subqueries over the rows up to a value of the outer row: a running total, or the last price before a trade. In batch
-//! mode also aggregates over a `band` around that value.
+//! Subqueries over the rows up to a value of the outer row: a running total, or the last price before a trade. Also
+//! aggregates over a `band` around that value.
 //!
 //! A join would give each outer row all those rows. Here the outer values are *probes*, which are sorted among the rows
 //! of their key. A window function then passes over both once.
@@ -147,7 +147,8 @@ impl Outer<'_> {
         // A new row would change the results of all earlier rows, and not only those of the probes.
         let prefix = self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'));
         let (comparison, frame) = prefix.map(|prefix| (prefix, Extent::RUNNING)).or_else(|| {
-            let is_allowed = self.settings.uses_batch_operators() && self.settings.avoids_pairs();
+            let slides = !rel.is_batch && self.settings.revision >= Revision::SLIDES_BANDS;
+            let is_allowed = (slides || self.settings.uses_batch_operators()) && self.settings.avoids_pairs();
             let band = self.band(&part.conditions).filter(|_| is_allowed);
             band.filter(|(comparison, _)| self.may_sort(rel, part, comparison))
         })?;
