@@ -73,7 +73,9 @@ QUERIES = [
     ("`NOT EXISTS` within five seconds, with a hot key", "hot", f"SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * {EARLIER} AND {RECENT})"),
     ("a subquery that sums all earlier rows, with a hot key", "hot", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
     ("the same in batch mode", "batch", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
-    ("a subquery that counts the last day, with a hot key", "hot", f"SELECT k, (SELECT COUNT(*) {EARLIER} AND {DAY}) AS recent FROM t0 a"),
+    ("a count of its own last day, with a hot key", "hot", f"SELECT k, (SELECT COUNT(*) {EARLIER} AND {DAY}) AS recent FROM t1 a"),
+    ("the same for distinct values", "hot", f"SELECT k, (SELECT COUNT(DISTINCT s) {EARLIER} AND {DAY}) AS recent FROM t1 a"),
+    ("outliers among the earlier rows", "hot", f"SELECT k FROM t0 a WHERE n > (SELECT AVG(n) + 3 * STDDEV(n) {EARLIER})"),
     ("a subquery for the last earlier row, with a hot key", "hot", f"SELECT k, ({LAST}) AS n FROM t0 a"),
     ("the same for the last three", "hot", f"SELECT a.k, b.n FROM t0 a, LATERAL (SELECT n {EARLIER} ORDER BY ts DESC LIMIT 3) b"),
     (
@@ -110,6 +112,7 @@ QUERIES = [
     ("that `IS NULL` within the last day", "hot", LACKING.format(f"AND b.ts <= a.ts AND {DAY}")),
     ("a pattern that waits for a doubled value, with a hot key", "hot", RISE.format("C.n > 2 * A.n")),
     ("the same for an equal text", "hot", RISE.format("C.s = A.s")),
+    ("the same for a larger value an hour later", "hot", RISE.format("C.n > A.n AND TIMESTAMPDIFF(HOUR, A.ts, C.ts) > 0")),
     ("a join within the last day on a band of numbers", "hot", f"SELECT a.k FROM {PAIRS} AND b.ts <= a.ts AND {DAY} AND {NEAR}"),
     (
         "an as-of join by `ROW_NUMBER()`, with a hot key",

@@ -155,7 +155,7 @@ impl Revision {
     pub(crate) const ORDERS_VERSIONS: Revision = Revision(7);
     /// Anti joins that are written as left joins make no pairs, and semi joins need no time to live.
     pub(crate) const SEMI_JOINS: Revision = Revision(8);
-    /// On streams too, a subquery that aggregates a band of time makes no pairs.
+    /// On streams too, a subquery makes no pairs for a band of time, for distinct aggregates or for variances.
     pub(crate) const SLIDES_BANDS: Revision = Revision(9);
     /// A pattern's condition with `TIMESTAMPDIFF` stores its parts that read one row.
     pub(crate) const TYPES_DIFFERENCES: Revision = Revision(10);

@@ -173,17 +173,52 @@ fn a_subquery_over_the_rows_up_to_a_value_is_one_pass() {
 }
 
 #[test]
-fn a_subquery_over_a_band_of_time_is_one_pass_on_streams() {
+fn a_subquery_over_a_band_of_its_own_stream_is_one_pass() {
+    let recent = "k = a.k AND ts <= a.ts AND ts > a.ts - INTERVAL '7' SECOND";
     let queries = [
-        "SELECT id, (SELECT COUNT(*) FROM e WHERE k = a.k AND ts <= a.ts AND ts > a.ts - INTERVAL '7' SECOND) FROM e a",
-        "SELECT id, (SELECT MAX(x) - AVG(y) FROM e WHERE k = a.k AND ts < a.ts AND ts >= a.ts - INTERVAL '2.1' SECOND) FROM t a",
-        "SELECT g, (SELECT SUM(x) FROM e WHERE k = a.c AND ts BETWEEN a.latest - INTERVAL '30' SECOND AND a.latest - INTERVAL '9' SECOND)
-         FROM u a",
-        "SELECT g, (SELECT MIN(x) FROM e WHERE k = a.c AND ts BETWEEN a.latest - INTERVAL '9' SECOND AND a.latest + INTERVAL '1' SECOND)
-         FROM u a",
-        "SELECT id FROM t a WHERE 9 > (SELECT COUNT(x) FROM e WHERE k = a.k AND ts > a.ts AND ts <= a.ts + INTERVAL '3' SECOND)",
+        &format!("SELECT id, (SELECT COUNT(*) FROM e WHERE {recent}) FROM timed a"),
+        "SELECT id, (SELECT MAX(x) - AVG(y) FROM timed WHERE x = a.x AND ts < a.ts AND ts >= a.ts - INTERVAL '9.1' SECOND) FROM timed a",
+        "SELECT id, (SELECT SUM(x) FROM e WHERE k = a.k AND ts BETWEEN a.ts - INTERVAL '30' SECOND AND a.ts - INTERVAL '9' SECOND)
+         FROM timed a",
+        "SELECT id FROM timed a WHERE 9 > (SELECT COUNT(x) FROM e WHERE k = a.k AND ts > a.ts AND ts <= a.ts + INTERVAL '3' SECOND)",
+        "SELECT id, (SELECT COUNT(DISTINCT MOD(x, 9)) FROM e WHERE k = a.k AND TIMESTAMPDIFF(SECOND, ts, a.ts) BETWEEN 0 AND 1) FROM timed a",
     ];
     same_as_without_rules(&queries, "Over(", &[&FOUR_TASKS, &SMALL_BUDGET]);
+    let passes = |query: String| {
+        STREAMING.table(TABLES, &format!("EXPLAIN {query}")).unwrap().concat().matches("Over(").count()
+    };
+    let two = format!(
+        "SELECT (SELECT SUM(x) FROM e WHERE {recent}), (SELECT MIN(y) FROM timed WHERE {recent}) FROM timed a"
+    );
+    assert_eq!(passes(two), 2);
+    // Few outer rows make few pairs, while each row would pay for its whole band.
+    for outer in ["t", "(SELECT * FROM timed WHERE x = 7)", "(SELECT y AS k, ts FROM timed)"] {
+        assert_eq!(
+            passes(format!("SELECT (SELECT COUNT(*) FROM e WHERE {recent}) FROM {outer} a")),
+            0,
+            "{outer}"
+        );
+        assert_eq!(
+            passes(format!(
+                "SELECT (SELECT COUNT(DISTINCT x) FROM e WHERE k = a.k AND ts < a.ts) FROM {outer} a"
+            )),
+            0
+        );
+    }
+}
+
+#[test]
+fn distinct_aggregates_and_deviations_of_earlier_rows_are_one_pass() {
+    let queries = [
+        "SELECT id, (SELECT COUNT(DISTINCT MOD(y, 11)) + SUM(DISTINCT x) FROM e WHERE k = a.k AND ts < a.ts) FROM timed a",
+        "SELECT id FROM t a WHERE y > (SELECT AVG(x) - STDDEV(x) FROM e WHERE k = a.k AND ts < a.ts)",
+        "SELECT id, (SELECT VAR_POP(CAST(CHAR_LENGTH(CAST(y AS STRING)) AS DECIMAL(12, 2))) FROM e
+           WHERE k = a.k AND ts BETWEEN a.ts - INTERVAL '2' SECOND AND a.ts) FROM timed a",
+        // The deviation of the first two rows overflows, but nobody asks for it.
+        "SELECT id, (SELECT STDDEV(CASE id WHEN 0 THEN -2000000000 WHEN 150 THEN 2000000000 ELSE 0 END) FROM e
+           WHERE k = a.k AND ts < a.ts) FROM t a WHERE x > 20",
+    ];
+    same_as_without_rules(&queries, "Over(", &[&FOUR_TASKS, &BATCH, &SMALL_BUDGET]);
 }
 
 #[test]

@@ -165,6 +165,28 @@ fn an_aggregate_of_earlier_or_near_partners_is_one_pass() {
 }
 
 #[test]
+fn limits_on_a_difference_of_times_are_a_band() {
+    let conditions = [
+        "? BETWEEN 0 AND 2",
+        "? > 0 AND ? < 3",
+        "? >= 1 AND 1 >= ?",
+        "-3 < ? AND ? <= -1",
+        "? >= -2 AND ? < 0",
+        "? > -1 AND ? <= 0",
+        "ABS(?) < 2",
+        "ABS(?) <= 0",
+        "b.ts <= a.ts AND -2 <= ?",
+    ];
+    let query = |on: &str, times| {
+        let on = on.replace('?', times);
+        format!("SELECT id, (SELECT COUNT(*) + SUM(x) FROM u b WHERE a.k = b.k AND {on}) FROM t a")
+    };
+    let mut queries = Vec::from(conditions.map(|on| query(on, "TIMESTAMPDIFF(SECOND, a.ts, b.ts)")));
+    queries.extend([0, 3].map(|at| query(conditions[at], "TIMESTAMPDIFF(SECOND, b.ts, a.ts)")));
+    check(&queries, "Over(", &[&BATCH]);
+}
+
+#[test]
 fn an_aggregate_of_the_rows_with_another_value_is_two_passes() {
     let mut queries = Vec::new();
     for condition in

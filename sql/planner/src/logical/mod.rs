@@ -24,7 +24,7 @@ pub use op::{
     Aggregate, Analytic, Apply, Dependent, Match, Op, Order, Origin, Over, Read, Semi, Sequence, StreamStep,
     Temporal, Test, Unnest, Variable, Watermarks, Window, Windowing,
 };
-pub use partial::narrowed_sum;
+pub use partial::narrowed;
 pub use rel::{Field, Rel, Role};
 pub use reuse::ReuseId;
 pub use temporal::Versions;

@@ -18,14 +18,14 @@ fn summed_as(ty: &Type) -> Option<Type> {
     }
 }
 
-/// A sum that was computed in a wider type, in its own. It fails if it does not fit.
-pub fn narrowed_sum(sum: Expr, ty: &Type) -> Result<Expr> {
-    if sum.ty == *ty {
-        return Ok(sum);
+/// A result that was computed in a wider type, in its own. It fails if it does not fit.
+pub fn narrowed(function: Function, result: Expr, ty: &Type) -> Result<Expr> {
+    if result.ty == *ty {
+        return Ok(result);
     }
-    let narrow = cast_back(&sum, ty);
-    let fits = vec![predicate("IS NULL", vec![sum]), predicate("IS NOT NULL", vec![narrow.clone()])];
-    let message = format!("a SUM overflows {ty}; cast its argument to a wider type");
+    let narrow = cast_back(&result, ty);
+    let fits = vec![predicate("IS NULL", vec![result]), predicate("IS NOT NULL", vec![narrow.clone()])];
+    let message = format!("a {} overflows {ty}; cast its argument to a wider type", function.name());
     let checked = Expr::call("$REQUIRE", vec![predicate("OR", fits), Expr::string(&message)])?;
     Expr::call("CASE", vec![checked, narrow, Expr::null(ty.clone())])
 }
@@ -87,7 +87,7 @@ impl Aggregate {
         match self.function {
             Function::Count => Expr::call("COALESCE", vec![first, Expr::bigint(0)]),
             _ if self.is_distinct => Ok(first),
-            Function::Sum => narrowed_sum(first, &self.ty),
+            Function::Sum => narrowed(Function::Sum, first, &self.ty),
             Function::Avg => {
                 let count = Expr::call("NULLIF", vec![parts[1].clone(), Expr::bigint(0)])?;
                 // A quotient of decimals is rounded, and an average of integers truncated.

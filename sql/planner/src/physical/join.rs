@@ -147,7 +147,7 @@ impl Lowering<'_> {
             && rel.span != Span::empty()
             && !rel.ttl_ms.iter().all(|hint| hint.map_or(!self.settings.state_ttl.is_zero(), |ms| ms > 0))
         {
-            let message = "this join of endless streams has no equality and no time bounds, so it would compare every row with all earlier ones; add an equality, bound both event times with BETWEEN, or SET 'table.exec.state.ttl'";
+            let message = "this join of endless streams has no equality and no time bounds, so it would compare every row with all earlier ones; add an equality, bound both event times with BETWEEN in a JOIN (a subquery keeps its rows despite such bounds), or SET 'table.exec.state.ttl'";
             return Err(located(rel.span, Error::user(message)));
         }
         let mut layouts =

@@ -1,11 +1,12 @@
 //! Two comparisons that keep a value of the subquery within constant distances of an outer one, as the frame of a `RANGE`.
 
-use flott_expr::Expr;
+use flott_expr::{Expr, ExprKind};
 use flott_table::over::{Extent, Offset, Unit};
 use flott_types::Type;
 
-use super::outer::{Comparison, Outer};
-use crate::exprs::ExprExt;
+use super::outer::{Comparison, Lifted, Outer, mirrored};
+use crate::exprs::{ExprExt, fixed_unit_ms, predicate, widens, without_casts};
+use crate::logical::{Op, Rel, of_one_side};
 
 const DAY_MS: i128 = 86_400_000;
 
@@ -39,7 +40,61 @@ fn shifted(expr: &Expr) -> (&Expr, i128) {
     }
 }
 
+/// A limit on a `TIMESTAMPDIFF` or its `ABS`, as comparisons of the two times.
+fn of_times(condition: &Expr) -> Option<Vec<Expr>> {
+    let (name @ ("<" | "<=" | ">" | ">="), [one, other]) = condition.as_call()? else { return None };
+    let (name, value, limit) = match other.as_i64() {
+        Some(limit) => (name, one, limit),
+        None => (mirrored(name), other, one.as_i64()?),
+    };
+    // The difference is below this, or else it is not.
+    let (is_below, limit) =
+        (name.starts_with('<'), i128::from(limit) + i128::from(matches!(name, "<=" | ">")));
+    let (difference, ends) = match without_casts(value, widens).as_call()? {
+        ("ABS", [difference]) if is_below => (difference, vec![(true, limit), (false, 1 - limit)]),
+        _ => (without_casts(value, widens), vec![(is_below, limit)]),
+    };
+    let ("TIMESTAMPDIFF", [unit, from, to]) = difference.as_call()? else { return None };
+    let has_ms = from.ty == to.ty && matches!(to.ty, Type::Timestamp(..=3) | Type::TimestampLtz(..=3));
+    let unit_ms = fixed_unit_ms(unit).filter(|_| has_ms)? as i128;
+    let end = |(is_below, limit): (bool, i128)| {
+        // Whole units count, towards zero.
+        let ([below, not_below], units) =
+            if limit > 0 { (["<", ">="], limit) } else { (["<=", ">"], limit - 1) };
+        let distance = Expr::interval_ms(i64::try_from(units * unit_ms).ok()?);
+        let moved = Expr { kind: ExprKind::Call("+", vec![from.clone(), distance]), ty: from.ty.clone() };
+        Some(predicate(if is_below { below } else { not_below }, vec![to.clone(), moved]))
+    };
+    ends.into_iter().map(end).collect()
+}
+
+/// The table that these values come from, and the values over its columns. With `needs_all`, no row may be dropped on the way.
+fn origin(rel: &Rel, values: Vec<Expr>, needs_all: bool) -> Option<(&str, Vec<Expr>)> {
+    let below = match &rel.op {
+        Op::Scan(source) => return Some((&source.info.name, values)),
+        Op::Calc { filter, project } if filter.is_empty() || !needs_all => {
+            values.iter().map(|value| value.can_inline(project).then(|| value.inline(project))).collect()
+        }
+        // Such as the join of an earlier subquery.
+        Op::Join { outer: [true, false], .. } if needs_all => {
+            let of_left = |value| of_one_side(value, rel.inputs[0].width()).filter(|(side, _)| *side == 0);
+            values.iter().map(|value| Some(of_left(value)?.1)).collect()
+        }
+        _ => None,
+    };
+    let below = below?;
+    origin(&rel.inputs[0], below, needs_all)
+}
+
 impl Outer<'_> {
+    /// Whether each row of the part is an outer row too, with the same keys and the same compared value.
+    pub fn has_all_rows_of(&self, part: &Lifted, Comparison { keys, inner, outer, .. }: &Comparison) -> bool {
+        let of_rows = |expr: &Expr| expr.replace(&mut |part| self.value_of(part));
+        let probes = keys.iter().map(|key| &key.outer).chain([outer]).map(of_rows).collect();
+        let rows = keys.iter().map(|key| &key.inner).chain([inner]).cloned().collect();
+        origin(self.rows, probes, true).is_some_and(|probes| origin(&part.rel, rows, false) == Some(probes))
+    }
+
     /// Conditions that are keys, a lower limit and an upper one.
     pub fn both_ends(&self, conditions: &[Expr]) -> Option<[Comparison; 2]> {
         let (keys, others): (Vec<_>, Vec<_>) =
@@ -53,7 +108,8 @@ impl Outer<'_> {
 
     /// The upper comparison without its constants, which gives the ascending order, and the frame.
     pub fn band(&self, conditions: &[Expr]) -> Option<(Comparison, Extent)> {
-        let both = self.both_ends(conditions)?;
+        let plain = conditions.iter().flat_map(|one| of_times(one).unwrap_or_else(|| vec![one.clone()]));
+        let both = self.both_ends(&Vec::from_iter(plain))?;
         let [low, high] = both.each_ref().map(|Comparison { inner, outer, .. }| {
             let ((inner, own), (outer, other)) = (shifted(inner), shifted(outer));
             ([inner.clone(), outer.clone()], other - own)

@@ -68,7 +68,7 @@ impl Comparison {
     }
 }
 
-fn mirrored(name: &'static str) -> &'static str {
+pub fn mirrored(name: &'static str) -> &'static str {
     match name {
         "<" => ">",
         "<=" => ">=",

@@ -12,7 +12,7 @@ use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
 use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate};
-use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, Unnest, narrowed_sum};
+use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, Unnest, narrowed};
 use crate::settings::Revision;
 
 const WIDE: Type = Type::Decimal(38, 0);
@@ -56,6 +56,24 @@ impl Merged {
             Some(carried) => Lifted { rel, columns: [carried, columns].concat(), conditions: Vec::new() },
             None => Lifted { rel, columns, conditions: self.conditions },
         }
+    }
+}
+
+/// Whether it is a standard deviation or a variance whose type has room. It is also computed where no probe asks for it.
+fn is_spread(call: &Aggregate) -> bool {
+    let (Function::Other(definition), Some(argument), false) =
+        (call.function, &call.argument, call.is_distinct)
+    else {
+        return false;
+    };
+    let power = match definition.id {
+        "StddevPop" | "StddevSamp" => 1,
+        "VarPop" | "VarSamp" => 2,
+        _ => return false,
+    };
+    match (&argument.ty, &call.ty) {
+        (Type::Decimal(digits, scale), Type::Decimal(room, own)) => power * (digits - scale) < room - own,
+        (ty, _) => power == 1 || !ty.is_integer(),
     }
 }
 
@@ -144,24 +162,31 @@ impl Outer<'_> {
         if let Some(others) = self.others(rel, part, calls, kind) {
             return Some(others);
         }
+        let takes_more = self.settings.avoids_pairs()
+            && (self.settings.uses_batch_operators()
+                || !rel.is_batch && self.settings.revision >= Revision::SLIDES_BANDS);
+        // On a stream, a row then costs as much as its frame holds. Its pairs cost that only if each row is a probe too.
+        let may_grow =
+            |comparison: &Comparison| takes_more && (rel.is_batch || self.has_all_rows_of(part, comparison));
         // A new row would change the results of all earlier rows, and not only those of the probes.
         let prefix = self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'));
         let (comparison, frame) = prefix.map(|prefix| (prefix, Extent::RUNNING)).or_else(|| {
-            let slides = !rel.is_batch && self.settings.revision >= Revision::SLIDES_BANDS;
-            let is_allowed = (slides || self.settings.uses_batch_operators()) && self.settings.avoids_pairs();
-            let band = self.band(&part.conditions).filter(|_| is_allowed);
-            band.filter(|(comparison, _)| self.may_sort(rel, part, comparison))
+            let band = self.band(&part.conditions);
+            band.filter(|(comparison, _)| may_grow(comparison) && self.may_sort(rel, part, comparison))
         })?;
         let (mut values, mut wide) = (Vec::new(), Vec::new());
         for call in calls {
             use Function::{Avg, Count, Max, Min, Sum};
             let mut call = call.clone();
-            let is_fit =
-                !call.is_distinct || self.settings.uses_batch_operators() && self.settings.avoids_pairs();
-            (matches!(call.function, Count | Sum | Avg | Min | Max) && is_fit).then_some(())?;
-            // A sum that no probe asks for must not overflow.
-            if call.function == Sum && call.ty.is_integer() {
-                (call.argument, call.ty) = (Some(call.argument?.cast(&WIDE).ok()?), WIDE);
+            let is_fit = match call.function {
+                Count | Sum | Avg | Min | Max => !call.is_distinct || may_grow(&comparison),
+                _ => takes_more && is_spread(&call),
+            };
+            is_fit.then_some(())?;
+            // A result that no probe asks for must not overflow.
+            if call.ty.is_integer() && (call.function == Sum || is_spread(&call)) {
+                let ty = if call.function == Sum { WIDE } else { Type::BigInt };
+                (call.argument, call.ty) = (Some(call.argument?.cast(&ty).ok()?), ty);
             }
             call.filter.get_or_insert(Expr::boolean(true));
             for expr in call.exprs_mut() {
@@ -177,9 +202,11 @@ impl Outer<'_> {
         }
         wide.iter_mut().flat_map(Aggregate::exprs_mut).for_each(|expr| *expr = expr.inline(&merged.values));
         let (rel, results) = merged.probes(frame, wide.into_iter().map(Analytic::Aggregate).collect());
-        let narrowed =
-            results.into_iter().zip(calls).map(|(result, call)| narrowed_sum(result, &call.ty).ok());
-        Some(merged.finished(rel, narrowed.collect::<Option<_>>()?))
+        let results = results
+            .into_iter()
+            .zip(calls)
+            .map(|(result, call)| narrowed(call.function, result, &call.ty).ok());
+        Some(merged.finished(rel, results.collect::<Option<_>>()?))
     }
 
     /// The first rows of a rank whose order starts at the outer value, with their numbers.
