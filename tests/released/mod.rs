@@ -10,6 +10,7 @@ mod snapshots;
 mod sql;
 mod sql_kafka;
 mod surface;
+mod traits;
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};

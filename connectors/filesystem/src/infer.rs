@@ -91,9 +91,14 @@ pub fn infer(path: &str, mut options: Options) -> Result<TableInfo> {
     let mut columns = match &*format {
         "csv" => infer::csv(&texts(&mut options, sample_bytes)?, &mut options)?,
         // One object may be larger than the sample.
-        "json" => infer::json(&texts(&mut options, sample_bytes)?, &mut options).or_else(|_| {
-            infer::json(&texts(&mut options, sample_bytes.max(RECORD_BYTES_MAX))?, &mut options)
-        })?,
+        "json" => {
+            infer::json_with_options(&texts(&mut options, sample_bytes)?, &mut options).or_else(|_| {
+                infer::json_with_options(
+                    &texts(&mut options, sample_bytes.max(RECORD_BYTES_MAX))?,
+                    &mut options,
+                )
+            })?
+        }
         _ => common_schema(&format, first, &spread(&files, SCHEMAS_MAX))?,
     };
     let stored = columns.len();

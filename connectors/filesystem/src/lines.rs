@@ -59,7 +59,10 @@ pub struct LineRows {
 
 impl LineDecoder for LineRows {
     type Record = ();
-    const READ_BYTES_MAX: u64 = STEP_BYTES;
+
+    fn read_bytes_max(&self) -> u64 {
+        STEP_BYTES
+    }
 
     fn head_lines(&self) -> usize {
         if let Ok(Decoder::Csv(csv)) = &self.decoder { csv.head_lines() } else { 3 }
@@ -166,7 +169,10 @@ pub struct TextRows {
 
 impl LineDecoder for TextRows {
     type Record = ();
-    const READ_BYTES_MAX: u64 = STEP_BYTES;
+
+    fn read_bytes_max(&self) -> u64 {
+        STEP_BYTES
+    }
 
     fn head_lines(&self) -> usize {
         self.header_lines.max(3)

@@ -30,7 +30,10 @@ impl Codec {
     }
 
     /// Snappy and LZ4 come in Hadoop's blocks, or in their own frames.
-    pub fn reader(self, mut file: impl BufRead + Send + 'static) -> io::Result<Box<dyn Read + Send>> {
+    pub fn reader(
+        self,
+        mut file: impl BufRead + Send + Sync + 'static,
+    ) -> io::Result<Box<dyn Read + Send + Sync>> {
         Ok(match (self, file.fill_buf()?) {
             // The extension of such a file names the codec inside it.
             (_, [] | [b'P', b'A', b'R', b'1', ..] | [b'O', b'R', b'C', ..] | [b'O', b'b', b'j', 1, ..]) => {

@@ -61,7 +61,7 @@ pub enum Input {
     /// Zstandard.
     Zstd(Box<zstd::stream::read::Decoder<'static, io::BufReader<InputFile>>>),
     /// By a [`Codec`].
-    Other(Box<dyn Read + Send>),
+    Other(Box<dyn Read + Send + Sync>),
 }
 
 impl Input {

@@ -80,7 +80,9 @@ pub trait LineDecoder: 'static {
 
     /// A read ends early after about so many bytes of a file.
     #[doc(hidden)]
-    const READ_BYTES_MAX: u64 = u64::MAX;
+    fn read_bytes_max(&self) -> u64 {
+        u64::MAX
+    }
 
     /// Resets the decoder for a new file. Returns whether it needs the file's first lines, wherever reading
     /// begins.

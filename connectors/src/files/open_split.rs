@@ -212,7 +212,7 @@ impl OpenSplit {
         // Lines are counted from the beginning of the split.
         let has_lines = self.split.start == 0;
         origins.begin(format!("{}: {}", self.lines.name(), if has_lines { "line" } else { "byte" }));
-        let last_offset = self.record.offset.saturating_add(D::READ_BYTES_MAX);
+        let last_offset = self.record.offset.saturating_add(decoder.read_bytes_max());
         while records.len() < max && *line_budget > 0 && self.record.offset < last_offset {
             let lines = self.decode_block(decoder, records, origins, (max - records.len()).min(*line_budget));
             *line_budget -= lines.max(1);

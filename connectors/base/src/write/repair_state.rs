@@ -1,5 +1,6 @@
 //! The [`RetryRepair`] of a task, which its thread works on and its snapshots hold.
 
+use std::panic::AssertUnwindSafe;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
@@ -8,8 +9,9 @@ use flott_dataflow::columnar::{ChangeBatch, KeyColumn, key_hashes};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::key::stable_hash;
 use flott_dataflow::snapshot::{ListMode, StateBackend};
-use flott_schema::Result;
 use flott_schema::key_group::key_group_of;
+use flott_schema::{Error, Result};
+use fragile::Sticky;
 
 use super::UpsertSink;
 use super::repair::RetryRepair;
@@ -37,7 +39,8 @@ pub fn now_ms() -> i64 {
 
 pub struct RepairState {
     repair: SharedRepair,
-    state: Rc<dyn StateBackend>,
+    /// The public `Writer` is `Send`, `Sync` and unwind safe, and the backend is none of these.
+    state: AssertUnwindSafe<Sticky<Rc<dyn StateBackend>>>,
     /// In a job with other operators, the newer changes of a kept row may go through another sink.
     writer: u64,
 }
@@ -67,11 +70,16 @@ impl RepairState {
         for item in state.list(LIST)? {
             repair.lock().restore(&item, (writer, now_ms()), own)?;
         }
-        Ok(Some(RepairState { repair, state, writer }))
+        Ok(Some(RepairState { repair, state: AssertUnwindSafe(Sticky::new(state)), writer }))
     }
 
     pub fn save(&self) -> Result<()> {
         let item = self.repair.lock().save(self.writer)?;
-        self.state.set_list(LIST, ListMode::Union, "", Vec::from_iter(item))
+        let save =
+            |state: &Rc<dyn StateBackend>| state.set_list(LIST, ListMode::Union, "", Vec::from_iter(item));
+        self.state.try_with(save).map_err(|_| {
+            Error::user("a sink's writer was asked for its snapshot on another thread than its task's")
+                .with_remedy("call snapshot on the thread that made the writer")
+        })?
     }
 }

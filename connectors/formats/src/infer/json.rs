@@ -79,8 +79,17 @@ fn columns(fields: &[(String, Seen)], digits: usize) -> Vec<Column> {
     fields.iter().map(|(name, seen)| Column::new(name, seen.ty(digits))).collect()
 }
 
-/// The fields of all objects, in the order in which they first appear. Adds the options that read them.
-pub fn json(samples: &[TextSample], options: &mut BTreeMap<String, String>) -> Result<Vec<Column>> {
+/// The fields of all objects, in the order in which they first appear. If `is_lenient`, bad lines are skipped.
+pub fn json(samples: &[TextSample], is_lenient: bool) -> Result<Vec<Column>> {
+    let options = [("json.ignore-parse-errors", is_lenient), ("json.multiline", false)];
+    json_with_options(samples, &mut options.map(|(name, is_set)| (name.into(), is_set.to_string())).into())
+}
+
+/// Like [`json`], also for objects that span lines. Adds the options that read the files.
+pub fn json_with_options(
+    samples: &[TextSample],
+    options: &mut BTreeMap<String, String>,
+) -> Result<Vec<Column>> {
     let flag =
         |name: &str| options.get(&format!("json.{name}")).map(|text| text.eq_ignore_ascii_case("true"));
     let spans_lines = |sample: &TextSample| {
@@ -137,4 +146,16 @@ fn add_objects(fields: &mut Vec<(String, Seen)>, text: &str) -> Result<(), Strin
         if first == b'[' { parser.each(*b"[]", &mut row)? } else { row(&mut parser)? }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_line_is_skipped_only_if_lenient() {
+        let samples = [TextSample { name: "a".into(), text: "{\"n\": 1}\nbad\n".into(), is_all: true }];
+        assert_eq!(json(&samples, true).unwrap()[0].name, "n");
+        assert!(json(&samples, false).unwrap_err().to_string().contains("'a', line 2"));
+    }
 }

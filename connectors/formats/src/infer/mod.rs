@@ -11,7 +11,7 @@ mod values;
 use flott_schema::{Error, Result};
 
 pub use csv::csv;
-pub use json::json;
+pub use json::{json, json_with_options};
 pub use schemas::{arrow, avro};
 pub use values::plain_type;
 
