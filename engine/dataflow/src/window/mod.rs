@@ -31,6 +31,7 @@ pub(crate) mod beyond;
 pub(crate) mod clocks;
 mod elements;
 mod evictor;
+mod final_watermark;
 pub(crate) mod fold;
 pub(crate) mod function;
 pub(crate) mod general;

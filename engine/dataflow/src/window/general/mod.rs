@@ -19,6 +19,7 @@ pub(crate) use self::merging::Merging;
 pub(crate) use self::rules::Rules;
 use super::WindowAssigner;
 use super::clocks::{Progress, SavedClocks, save};
+use super::final_watermark::FinalWatermark;
 use super::logic::WindowLogic;
 use super::pause::Pause;
 use super::saving::LOOKED_AT_ONCE;
@@ -145,6 +146,7 @@ pub(crate) struct GeneralWindows<S, T, A: WindowAssigner<T>, Tr, L, H> {
     hashes: Vec<u64>,
     windows: Vec<A::Window>,
     pause: Pause,
+    final_watermark: FinalWatermark,
     /// Whether the function's states have yet to be copied out for a snapshot.
     function_drains: bool,
 }
@@ -167,6 +169,7 @@ where
             hashes: Vec::new(),
             windows: Vec::new(),
             pause: Pause::default(),
+            final_watermark: FinalWatermark::default(),
             function_drains: false,
         }
     }
@@ -304,6 +307,7 @@ where
 
     fn process(&mut self, batch: Batch<T>, out: &mut Collector<L::Out>) -> Result<()> {
         self.rules.now_ms = self.ctx.task.now_ms();
+        self.final_watermark.stop_holding();
         hash_keys(&self.selector, &batch.records, &mut self.hashes);
         let (is_assigned, mut assigned) = (self.holder.fetches_by_window(), Vec::new());
         if is_assigned {
@@ -343,24 +347,33 @@ where
             }
             _ => Flow::Done,
         };
-        if flow == Flow::Again { Ok(flow) } else { out.signal(signal) }
+        if flow == Flow::Again {
+            return Ok(flow);
+        }
+        self.final_watermark.forward(signal, self.next_processing_ms() < i64::MAX, out)
     }
 
     fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, out: &mut Collector<L::Out>) -> Result<Flow> {
         if self.is_draining() {
             self.drain(LOOKED_AT_ONCE);
         }
-        if now_ms < self.next_processing_ms() {
+        if self.final_watermark.release(out)? == Flow::Again {
+            return Ok(Flow::Again);
+        } else if now_ms < self.next_processing_ms() {
             return Ok(Flow::Done);
         }
         self.rules.now_ms = now_ms;
-        self.advance_processing(now_ms - 1, out)
+        let flow = self.advance_processing(now_ms - 1, out)?;
+        if flow == Flow::Done && self.next_processing_ms() == i64::MAX {
+            self.final_watermark.stop_holding();
+        }
+        Ok(flow)
     }
 
     fn next_deadline_ms(&self) -> i64 {
         match self.is_draining() {
             true => i64::MIN,
-            false => self.pause.deadline_ms(self.next_processing_ms()),
+            false => self.final_watermark.deadline_ms(self.pause.deadline_ms(self.next_processing_ms())),
         }
     }
 

@@ -30,6 +30,7 @@ use self::saved::Ahead;
 use self::tables::{SliceRows, Tables};
 use super::assigner::Slices;
 use super::beyond::{Groups, Scan};
+use super::final_watermark::FinalWatermark;
 use super::logic::SlicedLogic;
 use super::marked::MarkedTable;
 use super::pause::Pause;
@@ -82,6 +83,7 @@ pub(crate) struct SlicingWindows<S: KeySelector<T>, T, W, L: SlicedLogic<S::Key,
     fired_end: i64,
     emission: Option<Emission<S::Key, L::State, L::Panes>>,
     pause: Pause,
+    final_watermark: FinalWatermark,
     /// Whether the last batch was out of order.
     scattered: bool,
     piles: Vec<Pile<T>>,
@@ -131,6 +133,7 @@ where
             fired_end: i64::MIN,
             emission: None,
             pause: Pause::default(),
+            final_watermark: FinalWatermark::default(),
             scattered: false,
             piles: Vec::new(),
         }
@@ -192,6 +195,7 @@ where
     }
 
     fn process(&mut self, batch: Batch<T>, out: &mut Collector<L::Out>) -> Result<()> {
+        self.final_watermark.stop_holding();
         hash_keys(&self.selector, &batch.records, &mut self.hashes);
         let Batch { records, timestamps } = batch;
         let count = records.len();
@@ -224,19 +228,28 @@ where
         {
             return Ok(Flow::Again);
         }
-        out.signal(signal)
+        self.final_watermark.forward(signal, self.due_ms() < i64::MAX, out)
     }
 
     fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, out: &mut Collector<L::Out>) -> Result<Flow> {
         self.drain_some();
-        if now_ms < self.due_ms() {
+        if self.final_watermark.release(out)? == Flow::Again {
+            return Ok(Flow::Again);
+        } else if now_ms < self.due_ms() {
             return Ok(Flow::Done);
         }
-        self.advance(now_ms.saturating_sub(1), out)
+        let flow = self.advance(now_ms.saturating_sub(1), out)?;
+        if flow == Flow::Done && self.due_ms() == i64::MAX {
+            self.final_watermark.stop_holding();
+        }
+        Ok(flow)
     }
 
     fn next_deadline_ms(&self) -> i64 {
-        if self.is_draining() { i64::MIN } else { self.pause.deadline_ms(self.due_ms()) }
+        match self.is_draining() {
+            true => i64::MIN,
+            false => self.final_watermark.deadline_ms(self.pause.deadline_ms(self.due_ms())),
+        }
     }
 
     fn close(&mut self) -> Result<()> {

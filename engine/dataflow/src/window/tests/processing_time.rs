@@ -3,11 +3,13 @@
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use flott_schema::snapshot::AfterBarrier;
 use proptest::prelude::*;
 
 use super::driver::{Driver, sorted};
 use super::fixed_model::{Fired, Numbers, Rec};
 use crate::batch::NO_TIMESTAMP;
+use crate::element::{Barrier, MAX_WATERMARK, Signal};
 use crate::stage::Flow;
 use crate::window::{
     EventTimeTrigger, ProcessingTimeSessionWindows, ProcessingTimeTrigger, SlidingProcessingTimeWindows,
@@ -43,6 +45,37 @@ fn a_tumbling_window_fires_when_its_last_millisecond_is_over() {
         assert_eq!(driver.time(2000), [(vec![4, 5], 1019)]);
         driver.push([((1, 6), 5)]);
         assert_eq!(driver.end(), [(vec![6], 2009)]);
+    }
+}
+
+#[test]
+fn the_final_watermark_follows_the_last_windows() {
+    let drain = Barrier { after: AfterBarrier::Drain, ..Barrier::of_checkpoint(1) };
+    // What happens after the watermark, and how many windows precede it.
+    let cases: [(&dyn Fn(&mut Driver<Rec, Vec<u32>>), usize); 4] = [
+        (&|driver| driver.signal(Signal::EndOfInput), 1),
+        (&|driver| driver.signal(Signal::Barrier(drain)), 0),
+        (&|driver| driver.step(1010), 1),
+        (&|driver| driver.push([((1, 2), 5)]), 0),
+    ];
+    for ((then, windows), general) in cases.into_iter().flat_map(|case| [(case, false), (case, true)]) {
+        let mut driver = Driver::<Rec, Vec<u32>>::new(|stream| {
+            let windows = stream.key_by(|record| record.0).window(TumblingProcessingTimeWindows::of(TEN));
+            if general {
+                windows.trigger(ProcessingTimeTrigger).aggregate(Numbers)
+            } else {
+                windows.aggregate(Numbers)
+            }
+        });
+        driver.time(1003);
+        driver.push([((1, 1), 5)]);
+        driver.watermark_only(MAX_WATERMARK);
+        assert_eq!((driver.sent(), driver.deadline()), ((0, vec![]), 1010));
+        then(&mut driver);
+        while driver.deadline() < 1003 {
+            driver.step(1003);
+        }
+        assert_eq!(driver.sent(), (windows, vec![MAX_WATERMARK]), "general: {general}");
     }
 }
 
