@@ -159,6 +159,8 @@ impl Revision {
     pub(crate) const SLIDES_BANDS: Revision = Revision(9);
     /// A pattern's condition with `TIMESTAMPDIFF` stores its parts that read one row.
     pub(crate) const TYPES_DIFFERENCES: Revision = Revision(10);
+    /// A pattern such as `A B+ C?` is refused.
+    pub(crate) const REFUSES_GREEDY_ENDS: Revision = Revision(11);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -168,7 +170,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::TYPES_DIFFERENCES
+        Revision::REFUSES_GREEDY_ENDS
     }
 }
 

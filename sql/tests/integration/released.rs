@@ -52,6 +52,12 @@ fn parked_matches_and_a_left_join_without_pairs() {
     restores_and_rescales("crowds", &[]);
 }
 
+/// A new job would be refused for its pattern `A B+ C?`.
+#[test]
+fn greedy_patterns_and_matches_that_wait_for_the_end() {
+    restores_and_rescales("ends", &[]);
+}
+
 #[test]
 fn temporal_joins() {
     restores_and_rescales("temporal", &[]);

@@ -93,6 +93,9 @@ pub(super) enum Kind {
 pub(super) struct State {
     pub kind: Kind,
     pub edges: Vec<Edge>,
+    /// Whether all that follows is optional.
+    #[serde(skip)]
+    pub may_end: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -201,7 +204,7 @@ impl Automaton {
     }
 
     fn is_closed(&self, edge: &Edge, ask: &mut impl FnMut(usize) -> Verdict) -> bool {
-        let State { kind, edges } = &self.states[edge.target];
+        let State { kind, edges, .. } = &self.states[edge.target];
         match edge.guard.verdict(ask) {
             Verdict::Is(false) => true,
             Verdict::Unknown => false,
@@ -260,7 +263,8 @@ impl Automaton {
         while let Some(state) = next {
             for edge in self.states[state].edges.iter().filter(|edge| edge.action == Action::Proceed) {
                 match self.states[edge.target].kind {
-                    _ if !answers.passes(&edge.guard)? => {}
+                    // The event is taken already, so a later step's condition must not fail on it.
+                    _ if !self.states[edge.target].may_end || !answers.passes(&edge.guard)? => {}
                     Kind::Final => return Ok(Some(edge.target)),
                     Kind::Normal | Kind::Pending => open.push(edge.target),
                 }

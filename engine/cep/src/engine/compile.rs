@@ -95,6 +95,8 @@ struct Builder {
     states: Vec<State>,
     /// For the state after a greedy step with `until`: its copy from before it lost events to that step.
     unrestricted: BTreeMap<usize, usize>,
+    /// Whether the event after the last possible repetition of a greedy step is free for the next step. In Flink CEP it is not.
+    frees_full_steps: bool,
 }
 
 impl Builder {
@@ -104,7 +106,7 @@ impl Builder {
                 "its repetitions need more than {STATES_MAX} states; repeat without an upper bound, and count in a condition"
             )));
         }
-        self.states.push(State { kind, edges: Vec::new() });
+        self.states.push(State { kind, edges: Vec::new(), may_end: false });
         Ok(self.states.len() - 1)
     }
 
@@ -167,10 +169,18 @@ impl Builder {
         Ok(())
     }
 
+    /// Whether a greedy step keeps its events by its own edges, and leaves those of the next step alone.
+    fn guards_own_exits<C>(&self, step: &Step<C>) -> bool {
+        self.frees_full_steps && step.is_greedy && step.times.is_some_and(|times| times.max.is_some())
+    }
+
     /// Lets a partial match go on without another event of this step.
     fn leave<C>(&mut self, state: usize, place: &Place<C>, exit: usize) {
-        let (guard, until) =
-            (place.in_group(Guard::Always), place.part.until.as_ref().filter(|_| place.part.step.is_greedy));
+        let guard = place.in_group(Guard::Always);
+        if self.guards_own_exits(place.part.step) {
+            return self.edge(state, Action::Proceed, guard.and(place.repeats().not()), exit);
+        }
+        let until = place.part.until.as_ref().filter(|_| place.part.step.is_greedy);
         if let Some(until) = until {
             let target = self.unrestricted.get(&exit).copied().unwrap_or(exit);
             self.edge(state, Action::Proceed, guard.clone().and(until.clone()), target);
@@ -257,6 +267,7 @@ impl Builder {
         let mut next = exit;
         match max {
             None => next = self.released(exit, place).and_then(|exit| self.looping(place, exit))?,
+            Some(_) if self.guards_own_exits(place.part.step) => {}
             Some(max) if max > min && place.part.step.is_greedy => {
                 self.restrict(exit, place, &place.repeats())?
             }
@@ -306,6 +317,22 @@ impl Builder {
     }
 }
 
+fn mark_ends(states: &mut [State]) {
+    let leads_to_end = |states: &[State], at: usize| {
+        let mut onward = states[at].edges.iter().filter(|edge| edge.action == Action::Proceed);
+        states[at].kind == Kind::Final || onward.any(|edge| states[edge.target].may_end)
+    };
+    // Most edges lead to a lower state, so a few passes suffice.
+    let mut has_changed = true;
+    while std::mem::take(&mut has_changed) {
+        for at in 0..states.len() {
+            if !states[at].may_end && leads_to_end(states, at) {
+                (states[at].may_end, has_changed) = (true, true);
+            }
+        }
+    }
+}
+
 fn varies<C>(step: &Step<C>) -> bool {
     step.is_optional || step.times.is_some_and(|times| times.max != Some(times.min))
 }
@@ -335,6 +362,16 @@ fn has_one_loop<C>(steps: &[Step<C>]) -> bool {
 impl Automaton {
     /// Also returns the pattern's conditions, by their numbers. An error does not name the pattern.
     pub fn compile<C>(pattern: &Pattern<C>) -> Result<(Automaton, Vec<&C>)> {
+        Self::build(pattern, Builder::default())
+    }
+
+    /// As in standard SQL, `C` of `B{1,3} C` may take the row after three `B` even if that meets `B`'s condition.
+    #[doc(hidden)]
+    pub fn compile_for_sql<C>(pattern: &Pattern<C>) -> Result<Automaton> {
+        Ok(Self::build(pattern, Builder { frees_full_steps: true, ..Builder::default() })?.0)
+    }
+
+    fn build<C>(pattern: &Pattern<C>, mut builder: Builder) -> Result<(Automaton, Vec<&C>)> {
         let (names, mut conditions) = (check(pattern).map_err(Error::user)?, Vec::new());
         let to = |name: &String, is_last| match names.iter().position(|other| other == name) {
             Some(step) => Ok(Skip::To(step, is_last)),
@@ -347,9 +384,9 @@ impl Automaton {
             AfterMatch::SkipToFirst(name) => to(name, false)?,
             AfterMatch::SkipToLast(name) => to(name, true)?,
         };
-        let mut builder = Builder::default();
         let end = builder.state(Kind::Final)?;
         let start = builder.sequence(&parts(&pattern.steps, &names, &mut conditions), None, None, end)?;
+        mark_ends(&mut builder.states);
         let (states, is_ambiguous) = (builder.states, pattern.steps.iter().any(forks));
         let has_one_loop = matches!(skip, Skip::ToNext | Skip::PastLast) && has_one_loop(&pattern.steps);
         let matches_at_deadlines = states.iter().any(|state| state.kind == Kind::Pending);

@@ -58,7 +58,7 @@ pub struct Matcher {
 
 impl Matcher {
     pub fn new(spec: &Recognize) -> Result<Self> {
-        let automaton = Automaton::compile(&spec.pattern)?.0;
+        let automaton = Automaton::compile_for_sql(&spec.pattern)?;
         let operands = |formula| Operands::new(spec, formula, automaton.names());
         let batches = Batches {
             conditions: spec

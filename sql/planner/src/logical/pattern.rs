@@ -5,11 +5,17 @@ use std::rc::Rc;
 use flott_cep::Pattern;
 use flott_expr::Expr;
 
-use super::op::{Match, Op, Read, Sequence};
+use super::op::{Match, Op, Read, Sequence, Variable};
 use super::rel::{Field, Rel, Role};
 use crate::exprs::ExprExt;
 
 impl Sequence {
+    /// A greedy variable before only optional ones. Its match would have to wait for a row that it does not contain.
+    pub fn greedy_end(&self) -> Option<&Variable> {
+        let required = self.variables.iter().rposition(|variable| variable.min > 0)?;
+        self.variables[required..].iter().find(|variable| variable.is_greedy)
+    }
+
     pub fn pattern(&self) -> Pattern<usize> {
         let mut pattern = Pattern::begin(&self.variables[0].name).after_match(self.after_match.clone());
         for (at, variable) in self.variables.iter().enumerate() {

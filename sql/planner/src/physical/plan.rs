@@ -247,6 +247,11 @@ impl Plan {
     fn former_faults(&self) -> impl Iterator<Item = String> {
         let is_inexact = |call: &&Call| call.function.exact_for(&call.argument_type).is_some();
         let fault = move |(node, inputs): &(Node, Vec<usize>)| match &node.step {
+            Step::Stateful { spec: Operator::Match(plan), .. } => Some(format!(
+                "PATTERN ({}) can lose a match, or end it before the last row of {}",
+                plan.sequence.text,
+                plan.sequence.greedy_end()?.name
+            )),
             _ if node.is_bounded || self.settings.guards_changes() => None,
             Step::Stateful { spec: Operator::Group { spec, .. }, .. }
                 if self.nodes[inputs[0]].0.retracts() =>

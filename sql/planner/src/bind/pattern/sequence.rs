@@ -15,6 +15,7 @@ use crate::bind::errors::{error, miscalled, not_supported, unknown, unsupported_
 use crate::bind::names::Names;
 use crate::bind::scope::Clause;
 use crate::logical::{Sequence, Variable};
+use crate::settings::Revision;
 
 /// Sets of variables are the bits of a word.
 const VARIABLES_MAX: usize = 64;
@@ -178,7 +179,15 @@ pub fn parse<'a>(
     definitions.sort_by_key(|(variable, _)| *variable);
     definitions.iter().enumerate().for_each(|(at, (variable, _))| variables[*variable].condition = Some(at));
     let sequence = Sequence { variables, within_ms: within, after_match, text: pattern.to_string() };
-    Automaton::compile(&sequence.pattern()).map_err(|mistake| {
+    let is_strict =
+        !binder.only_describes && binder.planner.settings.revision >= Revision::REFUSES_GREEDY_ENDS;
+    if let Some(Variable { name, .. }) = sequence.greedy_end().filter(|_| is_strict) {
+        let what =
+            format!("a greedy quantifier before only optional variables is not supported: {name} has one");
+        return Err(not_supported(span_of(pattern).unwrap_or(span), what)
+            .with_remedy(format!("require a variable for the row that ends {name}, as in A B+ C")));
+    }
+    Automaton::compile_for_sql(&sequence.pattern()).map_err(|mistake| {
         error(span_of(pattern).unwrap_or(span), format!("the PATTERN is invalid: {}", mistake.message()))
     })?;
     Ok(Parsed { sequence, sets, definitions })
