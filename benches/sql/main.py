@@ -131,7 +131,10 @@ class Bench:
             settings = {key: value for key, value in FLINK.items() if "checkpointing" not in key} | MINI_BATCHES
             settings |= {"state.backend.type": backend} | (BATCH if job.is_batch else {})
             warm_up = self.flink.run(streams.script(job, tenth), settings)
-            return warm_up if warm_up.is_cut else self.flink.run(streams.script(job, folder), settings)
+            costs: list[Cost] = []
+            while len(costs) < self.args.runs and not any(cost.is_cut for cost in [warm_up, *costs]):
+                costs.append(self.flink.run(streams.script(job, folder), settings))
+            return sorted(costs or [warm_up], key=lambda cost: cost.cpu)[(len(costs) - 1) // 2]
 
         def measure(job: streams.Job) -> None:
             settings, other = (BATCH if job.is_batch else {}) | dict(self.args.D), job.other or job.query
