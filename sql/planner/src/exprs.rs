@@ -244,6 +244,15 @@ pub fn is_exact(ty: &Type) -> bool {
     !matches!(ty, Type::Float | Type::Double) && !ty.is_nested()
 }
 
+pub fn has_floats(ty: &Type) -> bool {
+    match ty {
+        Type::Array(item) => has_floats(item),
+        Type::Map(key, value) => has_floats(key) || has_floats(value),
+        Type::Row(fields) => fields.iter().any(|field| has_floats(&field.ty)),
+        _ => matches!(ty, Type::Float | Type::Double),
+    }
+}
+
 /// Whether rows may be grouped or sorted by it, though the query does not ask for that.
 pub fn is_plain_key(expr: &Expr) -> bool {
     is_safe(expr) && is_exact(&expr.ty)

@@ -5,8 +5,11 @@ use std::time::Duration;
 use flott_schema::config::{is_known_key, nearest_known_key, parse_duration};
 use flott_schema::nearest::nearest;
 use flott_schema::{Error, ErrorCode, Result};
+use flott_types::Type;
 use flott_types::ZoneId;
 use serde::{Deserialize, Serialize};
+
+use crate::exprs::has_floats;
 
 use crate::former::{Feature, Generation};
 
@@ -161,6 +164,8 @@ impl Revision {
     pub(crate) const TYPES_DIFFERENCES: Revision = Revision(10);
     /// A pattern such as `A B+ C?` is refused.
     pub(crate) const REFUSES_GREEDY_ENDS: Revision = Revision(11);
+    /// NaN equals nothing in an `OR` that is split into joins, and a row keeps its `-0.0` beside its key.
+    pub(crate) const EXACT_FLOATS: Revision = Revision(12);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -170,7 +175,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::REFUSES_GREEDY_ENDS
+        Revision::EXACT_FLOATS
     }
 }
 
@@ -245,6 +250,12 @@ impl PlannerSettings {
 
     pub(crate) fn has_semi_joins(&self) -> bool {
         self.revision >= Revision::SEMI_JOINS && self.reduces_streams()
+    }
+
+    /// Whether a key of this type is stored as a value too. A key turns `-0.0` into `0.0`, so its row would be retracted with
+    /// another zero than it was added with.
+    pub(crate) fn copies_key(&self, ty: &Type) -> bool {
+        has_floats(ty) && self.revision >= Revision::EXACT_FLOATS && self.guards_changes()
     }
 
     pub(crate) fn limits_ranks(&self) -> bool {

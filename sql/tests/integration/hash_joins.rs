@@ -53,12 +53,9 @@ fn keys_of_every_type_match_as_in_the_general_join() {
         let setup = format!(
             "{table} CREATE VIEW v AS SELECT n, {key} AS k FROM (SELECT n, NULLIF(MOD(n, 7), 6) AS k FROM t);"
         );
-        // The general join emits a key of -0.0 as 0.0.
-        let [left, right] =
-            ["a", "b"].map(|side| format!("REPLACE(CAST({side}.k AS STRING), '-0.0', '0.0')"));
         let join = |on: &str| {
             format!(
-                "SELECT a.n, {left}, b.n, {right} FROM (SELECT * FROM v WHERE n < 20) a FULL JOIN (SELECT * FROM v WHERE n > 25 OR n < 3) b ON {on}"
+                "SELECT a.n, CAST(a.k AS STRING), b.n, CAST(b.k AS STRING) FROM (SELECT * FROM v WHERE n < 20) a FULL JOIN (SELECT * FROM v WHERE n > 25 OR n < 3) b ON {on}"
             )
         };
         let sql = format!(

@@ -17,6 +17,7 @@ mod disjunctions;
 mod expiry;
 mod faker;
 mod files;
+mod floats;
 mod functions;
 mod golden;
 mod grammar;

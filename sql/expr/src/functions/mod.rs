@@ -27,6 +27,7 @@ mod time_reading;
 mod time_text;
 pub(crate) mod times;
 mod urls;
+mod zeros;
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -39,7 +40,7 @@ pub(crate) use self::collections::loose_constructor;
 use crate::Expr;
 use crate::kernel::{Call, Output, Pattern, Prepared, prepare};
 
-const FAMILIES: [&[Function]; 21] = [
+const FAMILIES: [&[Function]; 22] = [
     bitmaps::FUNCTIONS,
     arithmetic::FUNCTIONS,
     cast::FUNCTIONS,
@@ -61,6 +62,7 @@ const FAMILIES: [&[Function]; 21] = [
     time_text::FUNCTIONS,
     times::FUNCTIONS,
     urls::FUNCTIONS,
+    zeros::FUNCTIONS,
 ];
 
 const ALIASES: [(&str, &str); 10] = [

@@ -96,7 +96,7 @@ impl Lowering<'_> {
         let mut layout = keys_of(side);
         let own = |at: &usize| {
             let (of, at) = place(*at);
-            (of == side).then(|| intern(&mut layout, rel.inputs[side].column(at)))
+            (of == side).then(|| self.add_column(&mut layout, rel.inputs[side].column(at)))
         };
         let positions = Vec::from_iter(needed.iter().map(own));
         let value = intern(&mut layout, comparison.operands[side].clone());

@@ -160,6 +160,13 @@ impl Lowering<'_> {
                 }
                 (argument, _) => argument,
             };
+            // The last retraction of a distinct value must equal its first addition.
+            let argument = match argument {
+                Some(value) if is_distinct && from.updates && self.settings.copies_key(&value.ty) => {
+                    Some(Expr::call("$POSITIVE_ZEROS", vec![value])?)
+                }
+                argument => argument,
+            };
             let argument_type = argument.as_ref().map_or(Type::Null, |argument| argument.ty.clone());
             let [argument, filter] =
                 [argument, filter].map(|expr| expr.map(|expr| intern(&mut layout, expr)));

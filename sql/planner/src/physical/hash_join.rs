@@ -8,7 +8,7 @@ use flott_table::state::partition_key;
 use flott_types::Type;
 
 use super::dead_letters::Senders;
-use super::join::{lay_out, show_condition};
+use super::join::show_condition;
 use super::keys::{Key, joined, projected};
 use super::lower::Lowering;
 use super::node::{Node, Step, joined_names};
@@ -104,7 +104,7 @@ impl Lowering<'_> {
     ) -> Result<Node> {
         let Joining { keys, rest, .. } = joining;
         let mut layouts = [0, 1].map(|side| Vec::from_iter(keys.iter().map(|key| key.sides[side].clone())));
-        let positions = lay_out(&rel.inputs, rest, needed, &mut layouts);
+        let positions = self.lay_out(&rel.inputs, rest, needed, &mut layouts);
         let (left, right) =
             (self.input(&rel.inputs[0], &layouts[0])?, self.input(&rel.inputs[1], &layouts[1])?);
         let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);

@@ -28,23 +28,6 @@ fn is_small(rel: &Rel) -> bool {
         }
 }
 
-/// Adds to each side's layout the columns that are needed or read. Returns their positions among those of both layouts.
-pub(super) fn lay_out(
-    inputs: &[Rel],
-    rest: &[Expr],
-    needed: &[usize],
-    layouts: &mut [Vec<Expr>; 2],
-) -> Vec<usize> {
-    let (read, mut positions) = (columns(rest), vec![0; inputs[0].width() + inputs[1].width()]);
-    for at in (0..positions.len()).filter(|at| needed.contains(at) || read.contains(at)) {
-        positions[at] = match at.checked_sub(inputs[0].width()) {
-            None => intern(&mut layouts[0], inputs[0].column(at)),
-            Some(at) => layouts[0].len() + intern(&mut layouts[1], inputs[1].column(at)),
-        };
-    }
-    positions
-}
-
 /// The orders of a semi join's right rows whose first ones decide, if only one comparison reads them. Adds its operand to their layout.
 fn extremes(rest: &[Expr], left_width: usize, layout: &mut Vec<Expr>) -> Option<Vec<SortKey>> {
     let reads_right = |one: &&Expr| columns([*one]).last().is_some_and(|last| *last >= left_width);
@@ -81,6 +64,33 @@ pub(super) fn show_condition(
 }
 
 impl Lowering<'_> {
+    /// Adds to each side's layout the columns that are needed or read. Returns their positions among those of both layouts.
+    pub(super) fn lay_out(
+        &self,
+        inputs: &[Rel],
+        rest: &[Expr],
+        needed: &[usize],
+        layouts: &mut [Vec<Expr>; 2],
+    ) -> Vec<usize> {
+        let (read, mut positions) = (columns(rest), vec![0; inputs[0].width() + inputs[1].width()]);
+        for at in (0..positions.len()).filter(|at| needed.contains(at) || read.contains(at)) {
+            positions[at] = match at.checked_sub(inputs[0].width()) {
+                None => self.add_column(&mut layouts[0], inputs[0].column(at)),
+                Some(at) => layouts[0].len() + self.add_column(&mut layouts[1], inputs[1].column(at)),
+            };
+        }
+        positions
+    }
+
+    /// Adds a column to a layout that begins with keys, unless one of those serves. Returns its position.
+    pub(super) fn add_column(&self, layout: &mut Vec<Expr>, column: Expr) -> usize {
+        if !self.settings.copies_key(&column.ty) {
+            return intern(layout, column);
+        }
+        layout.push(column);
+        layout.len() - 1
+    }
+
     /// It may lack rows that do not pass the reader's `filter`.
     pub(super) fn join(
         &self,
@@ -157,7 +167,7 @@ impl Lowering<'_> {
                 both[side].time = intern(&mut layouts[side], rel.inputs[side].column(both[side].time))
             });
         }
-        let positions = lay_out(&rel.inputs, &rest, needed, &mut layouts);
+        let positions = self.lay_out(&rel.inputs, &rest, needed, &mut layouts);
         let extremes = semi
             .filter(|_| method == Method::Regular)
             .and_then(|_| extremes(&rest, rel.inputs[0].width(), &mut layouts[1]))

@@ -8,7 +8,7 @@ use super::keys::joined;
 use super::lower::Lowering;
 use super::node::{Node, State, Step, joined_names};
 use super::operator::Operator;
-use crate::exprs::{ExprExt, columns, intern};
+use crate::exprs::{ExprExt, columns};
 use crate::logical::{Chain, Member, Rel};
 
 impl Lowering<'_> {
@@ -22,7 +22,7 @@ impl Lowering<'_> {
         let (mut inputs, mut positions, mut width) = (Vec::<Node>::new(), vec![0; rel.width()], 0);
         for Member { rel, offset, keys: mut layout } in members {
             for at in (offset..offset + rel.width()).filter(|at| needed.contains(at) || read.contains(at)) {
-                positions[at] = width + intern(&mut layout, rel.column(at - offset));
+                positions[at] = width + self.add_column(&mut layout, rel.column(at - offset));
             }
             width += layout.len();
             inputs.push(self.input(rel, &layout)?);

@@ -80,7 +80,7 @@ impl Lowering<'_> {
         let (keys, mut layout) = (partition.len(), partition.to_vec());
         // `needed` ascends, so the row number comes last.
         let position = |at: &usize| {
-            if *at < from.width() { intern(&mut layout, from.column(*at)) } else { layout.len() }
+            if *at < from.width() { self.add_column(&mut layout, from.column(*at)) } else { layout.len() }
         };
         let positions: Vec<usize> = needed.iter().map(position).collect();
         let (width, with_number, order) =
@@ -115,9 +115,11 @@ impl Lowering<'_> {
             0 => State::constant("the top rows"),
             _ => State::new("the top rows of each key", expires),
         };
+        // Readers get the copy of a key, if it has one.
+        let read = (0..keys).map(|key| (keys..width).find(|at| layout[*at] == layout[key]).unwrap_or(key));
         let place = match limit {
-            Some(1) => Some(Key::ordered(0..keys)),
-            _ => with_number.then(|| Key::ordered((0..keys).chain([width]))),
+            Some(1) => Some(Key::ordered(read)),
+            _ => with_number.then(|| Key::ordered(read.chain([width]))),
         };
         let unique = place.into_iter().chain(kept_keys(&input, width)).collect();
         let node = Node::new(

@@ -43,7 +43,7 @@ impl<'a> Layout<'a> {
     }
 
     fn position(&self, column: usize) -> Option<usize> {
-        self.columns.iter().position(|at| *at == column)
+        self.columns.iter().rposition(|at| *at == column)
     }
 
     fn describe(&self) -> String {
@@ -156,7 +156,8 @@ impl Plan {
                 .uid(&format!("{uid}/gaps"))
                 .inserted();
         }
-        let layout = Layout::new(node, &source.key(), needed.iter().map(|path| path[0]));
+        let mut layout = Layout::new(node, &source.key(), needed.iter().map(|path| path[0]));
+        layout.columns.extend(source.key().iter().filter(|at| self.settings.copies_key(&node.types[**at])));
         let mut values: Vec<usize> =
             (0..info.columns.len()).filter(|at| !info.primary_key.contains(at)).collect();
         if values.iter().any(|at| layout.position(*at).is_none()) {

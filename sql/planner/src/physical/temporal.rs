@@ -5,7 +5,7 @@ use flott_schema::{Error, Result};
 use flott_syntax::located;
 use flott_table::join::{Shape, TemporalJoin};
 
-use super::join::{lay_out, show_condition, tested};
+use super::join::{show_condition, tested};
 use super::keys::{Key, injected_column};
 use super::lower::Lowering;
 use super::node::{Node, State, Step, joined_names};
@@ -71,7 +71,7 @@ impl Lowering<'_> {
         let (keys, rest) = split(rel, join)?;
         let mut layouts = [0, 1].map(|side| Vec::from_iter(keys.iter().map(|key| key.sides[side].clone())));
         let times = [0, 1].map(|side| intern(&mut layouts[side], rel.inputs[side].column(join.times[side])));
-        let positions = lay_out(&rel.inputs, &rest, needed, &mut layouts);
+        let positions = self.lay_out(&rel.inputs, &rest, needed, &mut layouts);
         let (rest, later) = self.split_failing(rel, &rest, !join.is_outer, !join.is_outer);
         let left = self.input(&rel.inputs[0], &layouts[0])?;
         let right = match join.origin {

@@ -10,9 +10,9 @@ use flott_types::Type;
 use super::predicate_pushdown;
 use super::properties::{is_repeatable, may_multiply};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, all_of, conjuncts, is_safe, predicate};
+use crate::exprs::{ExprExt, all_of, conjuncts, has_floats, is_safe, predicate};
 use crate::logical::{Joining, Op, Rel, Semi, of_one_side};
-use crate::settings::PlannerSettings;
+use crate::settings::{PlannerSettings, Revision};
 use alternatives::{alternatives, is_not_true, with_lenient_keys};
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| expand(rel, JOINS_MAX, settings));
@@ -57,14 +57,31 @@ fn branches(rel: &Rel, on: &[Expr], most: usize, settings: &PlannerSettings) -> 
     // A row that becomes a dead letter in one copy could pass in another, which reads fewer of its columns.
     let may_copy =
         |expr: &Expr| if settings.avoids_pairs() { expr.is_deterministic() } else { is_safe(expr) };
+    let is_exact = settings.revision >= Revision::EXACT_FLOATS;
+    // `ARRAY[0.0] = ARRAY[-0.0]` is false, but holds in a key.
+    let has_nested_floats = |branch: &Expr| {
+        let keys = Joining::of(&rel.inputs, &conjuncts(branch)).keys;
+        keys.iter().any(|key| key.sides[0].ty.is_nested() && has_floats(&key.sides[0].ty))
+    };
     // A pair that an update moves to another branch could be added before it is retracted.
     let is_allowed = rel.inputs.iter().all(|input| !input.updates)
         && rel.nodes() <= REPEATED_NODES_MAX
         && is_repeatable(rel, settings.avoids_pairs())
         && is_safe(&on[at])
+        && !(is_exact && branches.iter().any(has_nested_floats))
         && !rel.has_expr(&|expr| !may_copy(expr));
-    let in_place = |branch: Expr| ([&on[..at], &conjuncts(&branch), &on[at + 1..]].concat(), branch);
+    let in_place = |branch: Expr| {
+        let own = conjuncts(&branch);
+        let keys = own.iter().filter(|one| is_exact && has_key(std::slice::from_ref(one)));
+        ([&on[..at], &own, &Vec::from_iter(keys.filter_map(without_nan)), &on[at + 1..]].concat(), branch)
+    };
     is_allowed.then(|| branches.into_iter().map(in_place).collect())
+}
+
+/// As a key NaN would find a partner, though the later branches see that the equality does not hold.
+fn without_nan(equality: &Expr) -> Option<Expr> {
+    let (name, [value, _]) = equality.as_call()? else { return None };
+    matches!(value.ty, Type::Float | Type::Double).then(|| predicate(name, vec![value.clone(); 2]))
 }
 
 /// An anti join would try all partners of a row that fails a condition of its own. As a key, that condition finds none.
