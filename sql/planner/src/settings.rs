@@ -5,12 +5,10 @@ use std::time::Duration;
 use flott_schema::config::{is_known_key, nearest_known_key, parse_duration};
 use flott_schema::nearest::nearest;
 use flott_schema::{Error, ErrorCode, Result};
-use flott_types::Type;
-use flott_types::ZoneId;
+use flott_types::{Type, ZoneId};
 use serde::{Deserialize, Serialize};
 
 use crate::exprs::has_floats;
-
 use crate::former::{Feature, Generation};
 
 /// For suggestions. The batch size is a setting of the session.

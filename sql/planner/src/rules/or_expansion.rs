@@ -57,7 +57,7 @@ fn branches(rel: &Rel, on: &[Expr], most: usize, settings: &PlannerSettings) -> 
     // A row that becomes a dead letter in one copy could pass in another, which reads fewer of its columns.
     let may_copy =
         |expr: &Expr| if settings.avoids_pairs() { expr.is_deterministic() } else { is_safe(expr) };
-    let is_exact = settings.revision >= Revision::EXACT_FLOATS;
+    let guards_floats = settings.revision >= Revision::EXACT_FLOATS;
     // `ARRAY[0.0] = ARRAY[-0.0]` is false, but holds in a key.
     let has_nested_floats = |branch: &Expr| {
         let keys = Joining::of(&rel.inputs, &conjuncts(branch)).keys;
@@ -68,11 +68,11 @@ fn branches(rel: &Rel, on: &[Expr], most: usize, settings: &PlannerSettings) -> 
         && rel.nodes() <= REPEATED_NODES_MAX
         && is_repeatable(rel, settings.avoids_pairs())
         && is_safe(&on[at])
-        && !(is_exact && branches.iter().any(has_nested_floats))
+        && !(guards_floats && branches.iter().any(has_nested_floats))
         && !rel.has_expr(&|expr| !may_copy(expr));
     let in_place = |branch: Expr| {
         let own = conjuncts(&branch);
-        let keys = own.iter().filter(|one| is_exact && has_key(std::slice::from_ref(one)));
+        let keys = own.iter().filter(|one| guards_floats && has_key(std::slice::from_ref(one)));
         ([&on[..at], &own, &Vec::from_iter(keys.filter_map(without_nan)), &on[at + 1..]].concat(), branch)
     };
     is_allowed.then(|| branches.into_iter().map(in_place).collect())
