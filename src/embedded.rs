@@ -102,12 +102,18 @@ pub struct EmbeddedCluster {
     parallelism: BTreeMap<VertexId, u32>,
     /// The wrapper keeps this type unwind safe.
     control: std::panic::AssertUnwindSafe<JobControl>,
+    finish_mark: Option<PathBuf>,
 }
 
 impl EmbeddedCluster {
     /// A cluster with these options.
     pub fn new(options: EmbeddedOptions) -> Self {
-        EmbeddedCluster { options, parallelism: BTreeMap::new(), control: Default::default() }
+        EmbeddedCluster {
+            options,
+            parallelism: BTreeMap::new(),
+            control: Default::default(),
+            finish_mark: None,
+        }
     }
 
     /// Overrides the program's parallelism for these vertices.
@@ -118,6 +124,10 @@ impl EmbeddedCluster {
     pub(crate) fn controlled_by(mut self, control: JobControl) -> Self {
         self.control.0 = control;
         self
+    }
+
+    pub(crate) fn marking_finish(self, finish_mark: Option<PathBuf>) -> Self {
+        EmbeddedCluster { finish_mark, ..self }
     }
 
     /// Runs a program to completion. The cluster and its threads last only for this call.
@@ -144,11 +154,11 @@ impl EmbeddedCluster {
         crate::allocator::fit(&spec.settings, &program);
         // If the limit is too low for a job, its failure will say so.
         let _ = flott_runtime::open_files::raise_limit();
-        let control = self.control.clone();
+        let (control, finish_mark) = (self.control.clone(), self.finish_mark.clone());
         // Use a separate thread: the caller may be inside another runtime.
         let thread = std::thread::Builder::new().name("flott-cluster".into()).spawn(move || {
             let system = actix::System::new();
-            system.block_on(run_job(program, spec, options, control))
+            system.block_on(run_job(program, spec, options, control, finish_mark))
         });
         let thread = thread.map_err(|error| Error::io("cluster thread", error))?;
         thread.join().unwrap_or_else(|_| Err(Error::internal("the cluster thread panicked")))
@@ -189,6 +199,7 @@ async fn run_job(
     spec: JobSpec,
     options: EmbeddedOptions,
     control: JobControl,
+    finish_mark: Option<PathBuf>,
 ) -> Result<JobResult> {
     let started = Instant::now();
     let job = new_job_id();
@@ -200,6 +211,7 @@ async fn run_job(
     let coordinator_options = flott_coordinator::CoordinatorOptions {
         slot_wait_ms: 0,
         checkpoint_directory: checkpoints.display().to_string(),
+        finish_mark,
         ..flott_coordinator::CoordinatorOptions::default()
     };
     let (coordinator, handle) = Coordinator::new(coordinator_options, link);

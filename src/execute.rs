@@ -19,6 +19,7 @@ use crate::environment::{process_configuration, wants_json_summary};
 use crate::restore::{note_plan, restore_from};
 use crate::result::JobResult;
 use crate::role::{ProcessRole, next_execution};
+use crate::state_folder::Start;
 use crate::submit::{ResultReader, note_run, parallelism_of, submit, takes_checkpoints};
 use crate::{log, unnamed};
 use crate::{restarts, state_folder};
@@ -132,6 +133,9 @@ impl PreparedJob {
         let result = match role {
             ProcessRole::Embedded => {
                 log::start_embedded();
+                let Start::Run(finish_mark) = state_folder::start(&configuration)? else {
+                    return finished_earlier(&program);
+                };
                 let affordable =
                     flott_runtime::memory::default_slot_bytes(&configuration, program.graph.slots_needed())?;
                 program.default_slot_bytes = affordable.filter(|_| !is_budget_set);
@@ -148,6 +152,7 @@ impl PreparedJob {
                 let result = EmbeddedCluster::new(options)
                     .with_parallelism(parallelism)
                     .controlled_by(control)
+                    .marking_finish(finish_mark)
                     .run(program)?;
                 note_run(result.job);
                 result
@@ -187,12 +192,25 @@ impl PreparedJob {
                 return Ok(JobResult::without_numbers(environment.job()?, &program.graph));
             }
         };
-        if wants_json_summary() {
-            writeln!(std::io::stdout(), "{}", result.to_json())
-                .map_err(|error| Error::io("summary", error))?;
-        }
-        Ok(result)
+        summarize(result)
     }
+}
+
+fn summarize(result: JobResult) -> Result<JobResult> {
+    if wants_json_summary() {
+        writeln!(std::io::stdout(), "{}", result.to_json()).map_err(|error| Error::io("summary", error))?;
+    }
+    Ok(result)
+}
+
+fn finished_earlier(program: &Program) -> Result<JobResult> {
+    eprintln!(
+        "job '{}' had finished before its command was killed; the next run starts it over",
+        program.graph.name
+    );
+    let result = JobResult { finished: true, ..JobResult::without_numbers(new_job_id(), &program.graph) };
+    note_run(result.job);
+    summarize(result)
 }
 
 impl Execute for StreamEnv {

@@ -1,5 +1,6 @@
 //! `--state DIR`: a folder in which a job of this host keeps its checkpoints, and from which the same command resumes.
 
+mod finish;
 mod timeline;
 
 use std::fs::{File, TryLockError};
@@ -25,6 +26,8 @@ const LINEAGE_FILE: &str = "lineage";
 const KEY: &str = "pipeline.global-job-parameters.state-folder";
 /// Change capture reads it.
 const TIMELINE_KEY: &str = "pipeline.global-job-parameters.state-timeline";
+/// Set by a command that removes the mark of a finished job. Earlier versions do not.
+const FINISH_KEY: &str = "pipeline.global-job-parameters.state-marks-finish";
 /// For a job that sets none.
 pub const DEFAULT_INTERVAL: &str = "10 s";
 
@@ -57,6 +60,7 @@ impl StateFolder {
         std::fs::create_dir_all(&own).map_err(failed)?;
         let lock = locked(&own, COMMAND_LOCK)?;
         locked(&own, JOB_LOCK)?;
+        finish::inherit(&own).map_err(failed)?;
         Ok(StateFolder { path: own, _lock: lock })
     }
 
@@ -77,11 +81,12 @@ impl StateFolder {
             }
         }
         // A resumed job goes on counting, and its first checkpoint shares no file with earlier jobs.
-        let newest = checkpoints.into_iter().max().map(|(_, path)| path);
+        let has_finished = finish::is_inherited(&self.path).map_err(failed)?;
+        let newest = checkpoints.into_iter().max().map(|(_, path)| path).filter(|_| !has_finished);
         let is_needed = |job: &&PathBuf| newest.as_ref().is_some_and(|newest| newest.starts_with(job));
         jobs.iter().filter(|job| !is_needed(job)).try_for_each(std::fs::remove_dir_all).map_err(failed)?;
         let mut settings = Vec::from(kept(&folder));
-        settings.push((KEY, folder));
+        settings.extend([(KEY, folder), (FINISH_KEY, "true".into())]);
         let manifest = newest.as_ref().map(|newest| newest.join(MANIFEST_FILE));
         let timeline = timeline::resume(&self.path, manifest.as_deref()).map_err(failed)?;
         settings.push((TIMELINE_KEY, timeline));
@@ -92,6 +97,27 @@ impl StateFolder {
         }
         Ok(settings)
     }
+
+    /// Lets the next command start a finished job over. Call it just before the process exits.
+    pub fn close(self) -> Result<()> {
+        finish::forget(&self.path).map_err(|error| Error::io(self.path.display(), error))
+    }
+}
+
+/// What a job finds in its state folder when it starts.
+pub enum Start {
+    /// It runs, and marks its end in this file.
+    Run(Option<PathBuf>),
+    /// It had finished before the last command was killed.
+    Finished,
+}
+
+pub fn start(configuration: &Configuration) -> Result<Start> {
+    let Some(folder) = configuration.text(FINISH_KEY).and(configuration.text(KEY)) else {
+        return Ok(Start::Run(None));
+    };
+    let mark = finish::begin(Path::new(folder)).map_err(|error| Error::io(folder, error))?;
+    Ok(mark.map_or(Start::Finished, |mark| Start::Run(Some(mark))))
 }
 
 fn locked(own: &Path, name: &str) -> Result<File> {

@@ -206,10 +206,12 @@ pub unsafe fn main_with(arguments: &[OsString]) -> ExitCode {
             unsafe { std::env::set_var(variables::DETACHED, "1") };
         }
         let output: SharedOutput = printer.clone();
-        on_large_stack(|| {
+        let (result, state) = on_large_stack(|| {
             let mut session = arguments.session()?;
-            arguments.run(&matches, &mut session, &output).map_err(|error| session.annotate(error))
-        })
+            let result = arguments.run(&matches, &mut session, &output);
+            Ok((result.map_err(|error| session.annotate(error)), session.state.take()))
+        })?;
+        result.and(state.map_or(Ok(()), flott::internal::StateFolder::close))
     };
     let Err(error) = run() else { return ExitCode::SUCCESS };
     // `flott sql | head` ends silently, but not with success: later statements did not run.

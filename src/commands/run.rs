@@ -200,6 +200,7 @@ impl Arguments {
             if status.success() && notes.are_empty() && is_foreign(&program) {
                 eprintln!("no job was run: {} is not a Flott job", program.display());
             }
+            state.filter(|_| status.code().is_some()).map(StateFolder::close).transpose()?;
             return Ok(ended(&program, status));
         };
         let notes = Notes::new()?;

@@ -7,6 +7,7 @@ mod functions;
 mod older_scripts;
 mod prompt;
 mod scripts;
+mod state_folder;
 mod table_api;
 
 fn sql(arguments: &[&str]) -> std::process::Command {

@@ -1,5 +1,6 @@
 //! Settings of a coordinator.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -35,6 +36,8 @@ pub struct CoordinatorOptions {
     /// Path or URI of the default checkpoint folder. With workers on several hosts, all workers and
     /// coordinators must be able to reach it.
     pub checkpoint_directory: String,
+    /// For an embedded cluster: a file to create when its job has finished, before the job's checkpoints are deleted.
+    pub finish_mark: Option<PathBuf>,
     /// Whether this coordinator may still make decisions.
     pub fence: Fence,
     /// Runs the work on snapshot storage, in place of threads.
@@ -70,6 +73,7 @@ impl Default for CoordinatorOptions {
             ended_jobs_max: Limits::default().ended_jobs_max,
             exceptions_max: Limits::default().exceptions_max,
             checkpoint_directory: std::env::temp_dir().join("flott-checkpoints").display().to_string(),
+            finish_mark: None,
             fence: Fence::default(),
             storage_executor: None,
             now_ms: || {

@@ -18,7 +18,7 @@ use crate::checkpoints::keeper::Done;
 use crate::checkpoints::{Action, Ledger, Now, stores_changes};
 use crate::journal::Journal;
 use crate::link::WorkerLink;
-use crate::machine::{CheckpointRequest, ClusterState, Event, Purpose};
+use crate::machine::{CheckpointRequest, ClusterState, Event, JobState, Purpose};
 
 impl Handle {
     /// Triggers a snapshot as soon as the pending ones allow. Returns when the request is committed;
@@ -267,6 +267,12 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
         let now = self.now();
         for record in changed.into_iter().filter_map(|job| self.state.job(job)) {
+            if record.state() == JobState::Finished
+                && let Some(mark) = &self.options.finish_mark
+                && let Err(error) = std::fs::write(mark, "")
+            {
+                tracing::warn!("{}: {error}; a kill now makes the job start over", mark.display());
+            }
             self.ledger.job_changed(record, now);
         }
         let (timers, link) = (&self.timers, &self.link);

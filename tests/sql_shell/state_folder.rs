@@ -1,0 +1,53 @@
+//! `--state` around the end of a bounded job.
+
+use std::fs;
+use std::path::Path;
+
+use super::scripts::ENDLESS;
+use super::sql;
+use crate::process::{Started, flott, flott_path, run};
+
+const INSERT: &str =
+    "CREATE TABLE o (n INT) WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'csv');
+    INSERT INTO o VALUES (1)";
+
+fn rows_in(folder: &Path) -> usize {
+    let files = fs::read_dir(folder.join("out")).unwrap();
+    files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap().lines().count()).sum()
+}
+
+#[test]
+fn a_finished_job_starts_over_only_if_its_command_was_not_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let command = |more: &[&str]| {
+        let mut command = sql(&[&["--state", "state", "-o", "csv", "-e", INSERT], more].concat());
+        command.current_dir(&folder);
+        command
+    };
+    for _ in 0..2 {
+        let killed = Started::new(&mut command(&["-e", ENDLESS, "-e", "SELECT n FROM endless"]));
+        while killed.next_line() != "n" {}
+        killed.signal(libc::SIGKILL);
+        killed.wait();
+    }
+    // A command that fails before its job must not forget the end either.
+    run(&mut command(&["-D", "parallelism.default=none"])).failed_with(2);
+    let ended = run(&mut command(&[]));
+    assert_eq!((ended.code, rows_in(folder.path())), (Some(0), 1), "{}", ended.stderr);
+    assert!(ended.stderr.contains("had finished before its command was killed"), "{}", ended.stderr);
+    run(&mut command(&[])).succeeded();
+    assert_eq!(rows_in(folder.path()), 2);
+}
+
+#[test]
+fn a_program_that_is_killed_after_its_job_goes_on_behind_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let rows_after = |end: &str, code| {
+        let script = format!("\"$0\" sql -e \"$1\" && {end}");
+        let mut command = flott(&["run", "--state", "state", "/bin/sh", "-c", &script]);
+        let ended = run(command.arg(flott_path()).arg(INSERT).current_dir(&folder));
+        assert_eq!(ended.code, Some(code), "{}", ended.stderr);
+        rows_in(folder.path())
+    };
+    assert_eq!([rows_after("kill -9 $$", 1), rows_after("exit 2", 2), rows_after("true", 0)], [1, 1, 2]);
+}
