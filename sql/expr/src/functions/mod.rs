@@ -19,6 +19,7 @@ mod lenient;
 mod matches;
 mod matching;
 mod math;
+mod numerals;
 mod overflow;
 mod printf;
 mod search;
@@ -40,7 +41,7 @@ pub(crate) use self::collections::loose_constructor;
 use crate::Expr;
 use crate::kernel::{Call, Output, Pattern, Prepared, prepare};
 
-const FAMILIES: [&[Function]; 22] = [
+const FAMILIES: [&[Function]; 23] = [
     bitmaps::FUNCTIONS,
     arithmetic::FUNCTIONS,
     cast::FUNCTIONS,
@@ -57,6 +58,7 @@ const FAMILIES: [&[Function]; 22] = [
     lenient::FUNCTIONS,
     matching::FUNCTIONS,
     math::FUNCTIONS,
+    numerals::FUNCTIONS,
     printf::FUNCTIONS,
     strings::FUNCTIONS,
     time_text::FUNCTIONS,

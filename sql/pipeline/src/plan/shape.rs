@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use flott_cdc::follow::SourceTable;
 use flott_connector_base::mirror::Field;
-use flott_expr::{Expr, ExprKind, Scope, bind};
-use flott_schema::nearest::nearest;
+use flott_expr::{Expr, ExprKind, bind};
 use flott_schema::stable_hash::stable_hash;
 use flott_schema::{Error, Result};
-use flott_syntax::{ast, parse_expr};
+use flott_syntax::parse_expr;
 use flott_types::{Type, ZoneId};
 
+use super::names::{Names, as_name, position};
 use crate::definition::{Item, Text, Transform};
 
 /// Joins the key of merged tables, whose own keys may repeat each other.
@@ -29,51 +29,6 @@ pub struct Shape {
     pub is_plain: bool,
     /// Changes with all that decides its rows besides the table. Checkpoints hold it.
     pub rule: u64,
-}
-
-struct Names<'a> {
-    table: &'a SourceTable,
-    /// Those of the projection, which a filter may use.
-    computed: &'a [(Field, Expr)],
-    read: &'a mut BTreeSet<usize>,
-}
-
-fn position<'a>(mut names: impl Iterator<Item = &'a str> + Clone, name: &str) -> Option<usize> {
-    names.clone().position(|own| own == name).or_else(|| names.position(|own| own.eq_ignore_ascii_case(name)))
-}
-
-impl Scope for Names<'_> {
-    fn intercept(&mut self, expr: &ast::Expr) -> Result<Option<Expr>> {
-        let ast::Expr::Identifier(ast::Ident { value: name, .. }) = expr else { return Ok(None) };
-        let (table, names) = (self.table, self.table.columns.iter().map(|column| &*column.field.name));
-        if let Some(at) = position(names.clone(), name) {
-            self.read.insert(at);
-            return Ok(Some(Expr::column(at, table.columns[at].field.ty.clone())));
-        }
-        Ok(Some(match (&**name, position(self.computed.iter().map(|(field, _)| &*field.name), name)) {
-            (_, Some(at)) => self.computed[at].1.clone(),
-            ("__namespace_name__", _) => Expr::null(Type::String),
-            ("__schema_name__", _) => Expr::string(&table.name.schema),
-            ("__table_name__", _) => Expr::string(&table.name.table),
-            ("__data_event_type__", _) => {
-                return Err(Error::unsupported("a copy has no `__data_event_type__`")
-                    .with_remedy("use a SQL job with the metadata 'row_kind'"));
-            }
-            _ => {
-                let error =
-                    Error::configuration(format!("the table '{}' has no column '{name}'", table.name));
-                return Err(error.suggesting(nearest(name, names), "correct the transform"));
-            }
-        }))
-    }
-
-    fn function(&self, _name: &str) -> Option<&'static str> {
-        None
-    }
-
-    fn other_functions(&self) -> &[&'static str] {
-        &[]
-    }
 }
 
 impl Shape {
@@ -132,7 +87,8 @@ impl Shape {
 
     fn bind(&mut self, table: &SourceTable, text: &str) -> Result<Expr> {
         let bound = parse_expr(text).and_then(|expr| {
-            bind(&expr, &mut Names { table, computed: &self.columns, read: &mut self.read })
+            let takes_text = as_name(&expr).is_some();
+            bind(&expr, &mut Names { table, computed: &self.columns, read: &mut self.read, takes_text })
         });
         bound.map_err(|error| error.at(format!("in `{}`", text.trim())))
     }
