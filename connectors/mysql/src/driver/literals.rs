@@ -6,6 +6,7 @@ use flott_jdbc::Field;
 use flott_schema::{Error, Result};
 use flott_types::{Type, ZoneId, text};
 
+use super::documents;
 use super::tables::notes;
 use crate::client::quote;
 use crate::values::{DateTime, Description, Kind, Value, Wire, write_time};
@@ -216,6 +217,10 @@ impl Literal {
                 None if self.purpose == Purpose::Store && kind != Kind::Bit => {}
                 None => return Err("it is no number"),
             },
+            Kind::Json if self.purpose == Purpose::Store => {
+                documents::write(text, self.has_escapes, out);
+                return Ok(());
+            }
             _ if self.purpose == Purpose::Store => {}
             Kind::Date | Kind::DateTime | Kind::Timestamp => match Wire::DateTime.text(text.as_bytes()) {
                 Value::DateTime(DateTime { year: ..10_000, month: ..13, day: ..32, .. }) => {}

@@ -5,6 +5,7 @@
 
 mod connection;
 mod constraints;
+mod documents;
 mod literals;
 mod mirror;
 mod reads;
