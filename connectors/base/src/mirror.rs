@@ -109,6 +109,7 @@ pub struct Traits {
     pub is_stream: bool,
     pub ignores_case_of_columns: bool,
     pub renames_columns: bool,
+    pub retypes_keys: bool,
     /// How long changes wait for others.
     pub interval: Duration,
     /// The rows of a snapshot that are written at once.
@@ -123,6 +124,7 @@ impl Default for Traits {
             is_stream: false,
             ignores_case_of_columns: false,
             renames_columns: true,
+            retypes_keys: true,
             interval: Duration::ZERO,
             snapshot_rows: 20_000,
         }

@@ -51,9 +51,21 @@ pub struct SourceTable {
     pub left_out: Vec<String>,
     /// The columns by which the log identifies a row.
     pub key: Vec<usize>,
+    /// It is stored after all else, and so is unknown in older checkpoints.
+    #[serde(skip)]
+    pub key_index: Option<KeyIndex>,
     pub has_old_rows: bool,
     /// What keeps it from being captured, each with its remedy.
     pub obstacles: Vec<String>,
+}
+
+/// Tells a key from a later one on the same columns. Between the two, rows may have shared a key, or had another order.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct KeyIndex {
+    /// As in [`Event::IndexDropped`], or an id where the log does not tell that.
+    pub name: String,
+    /// Changes with the order in which a snapshot reads the rows.
+    pub order: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -17,6 +17,7 @@ pub enum Event {
     /// The next rows have these columns: each name, with its type as far as the log tells it.
     Columns(Vec<(String, String)>),
     ColumnDropped(String),
+    IndexDropped(String),
     /// Rows are gone without events. Like the next two, it has the cause.
     Emptied(String),
     /// Values outside the key may have changed without events.

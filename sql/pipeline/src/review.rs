@@ -98,7 +98,12 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
                 let unwritten =
                     steps.unwritten.iter().map(|column| format!("'{column}' is missing, and is not added"));
                 review.warnings.extend(
-                    steps.losses.into_iter().chain(unwritten).map(|loss| format!("target '{name}': {loss}")),
+                    steps
+                        .losses
+                        .into_iter()
+                        .chain(steps.misfits)
+                        .chain(unwritten)
+                        .map(|loss| format!("target '{name}': {loss}")),
                 );
             }
             Err(error) => review.obstacles.push(error.to_string()),

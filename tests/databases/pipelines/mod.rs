@@ -2,10 +2,12 @@
 
 mod cluster;
 mod files;
+mod keys;
 mod mending;
 mod random;
 mod schemas;
 mod targets;
+mod types;
 
 use std::fs::File;
 use std::os::unix::process::CommandExt;

@@ -59,7 +59,12 @@ impl Shared {
 impl Mirror for Warehouse {
     fn traits(&self) -> Traits {
         // Each insert makes a part.
-        Traits { interval: Duration::from_millis(500), snapshot_rows: 200_000, ..Traits::default() }
+        Traits {
+            interval: Duration::from_millis(500),
+            snapshot_rows: 200_000,
+            retypes_keys: false,
+            ..Traits::default()
+        }
     }
 
     fn name(&self, name: &TableName, is_routed: bool) -> Result<(TableName, String)> {

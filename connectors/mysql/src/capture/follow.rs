@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flott_cdc::follow::{self, Choices, Followed, Inspector, SourceColumn, SourceTable, Upstream};
+use flott_cdc::follow::{self, Choices, Followed, Inspector, KeyIndex, SourceColumn, SourceTable, Upstream};
 use flott_cdc::{Problems, Table, decode_progress};
 use flott_connector_base::mirror::TableName;
 use flott_connector_base::retry::{Stop, transient};
@@ -98,14 +98,16 @@ impl Source {
         Ok(counts.iter().any(|count| count.text(1) != "0"))
     }
 
-    /// The primary key, or else a unique index without nulls.
-    fn key(table: &SourceTable, parts: &[&TextRow]) -> Vec<usize> {
+    /// The name and the columns of the primary key, or else of a unique index without nulls.
+    fn key(table: &SourceTable, parts: &[&TextRow]) -> Option<(String, Vec<usize>)> {
         let position = |part: &&TextRow| {
             table.columns.iter().position(|column| column.field.name == part.text(3) && part.text(4) != "YES")
         };
         let mut indexes = Vec::from_iter(parts.chunk_by(|one, other| one.text(2) == other.text(2)));
         indexes.sort_by_key(|index| index[0].text(2) != "PRIMARY");
-        indexes.into_iter().find_map(|index| index.iter().map(position).collect()).unwrap_or_default()
+        indexes.into_iter().find_map(|index| {
+            Some((index[0].text(2).into(), index.iter().map(position).collect::<Option<_>>()?))
+        })
     }
 }
 
@@ -136,12 +138,14 @@ impl Inspector for Source {
             return Ok(Vec::new());
         }
         let within = format!("TABLE_SCHEMA IN ({})", schemas.join(", "));
+        let mut collations = BTreeMap::<_, Vec<String>>::new();
         for row in self.catalog(
-            "COLUMN_NAME, COLUMN_TYPE, PRIVILEGES",
+            "COLUMN_NAME, COLUMN_TYPE, PRIVILEGES, COLLATION_NAME",
             "COLUMNS",
             &format!("{within} ORDER BY ORDINAL_POSITION"),
         )? {
             let Some((table, _)) = all.get_mut(&name_in(&row)) else { continue };
+            collations.entry(table.name.clone()).or_default().push(row.text(5).into());
             let field = portable_field(row.text(2), row.text(3), self.choices.has_booleans);
             table.columns.push(SourceColumn {
                 field,
@@ -174,7 +178,10 @@ impl Inspector for Source {
             {
                 table.obstacles.push(UNLOGGED_CASCADES.into());
             }
-            table.key = by_table.get(name).map(|parts| Source::key(table, parts)).unwrap_or_default();
+            if let Some((index, key)) = by_table.get(name).and_then(|parts| Source::key(table, parts)) {
+                let order = Vec::from_iter(key.iter().map(|at| &*collations[name][*at])).join(",");
+                (table.key, table.key_index) = (key, Some(KeyIndex { name: index, order }));
+            }
         }
         // One may have been dropped between the queries.
         Ok(all.into_values().filter(|(table, _)| !table.columns.is_empty()).collect())

@@ -77,6 +77,8 @@ pub struct FoundColumn {
 }
 
 pub struct UniqueIndex {
+    /// The oid of its constraint, which outlasts a `REINDEX CONCURRENTLY`, or else its own.
+    pub id: u32,
     /// Positions in [`Found::columns`].
     pub columns: Vec<usize>,
     pub is_primary: bool,
@@ -285,7 +287,9 @@ impl Catalog {
     }
 
     fn read_indexes(&mut self, connection: &mut Connection) -> Result<()> {
-        let sql = "SELECT indrelid, indkey, indnkeyatts, indisprimary, indisreplident, NOT indimmediate FROM pg_index \
+        let sql = "SELECT indrelid, indkey, indnkeyatts, indisprimary, indisreplident, NOT indimmediate, \
+            coalesce((SELECT min(oid::int8) FROM pg_constraint WHERE conrelid = indrelid AND conindid = indexrelid \
+            AND contype IN ('p', 'u')), indexrelid::int8) FROM pg_index \
             WHERE indrelid = OIDS AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL \
             ORDER BY indisprimary DESC, indnkeyatts, indexrelid";
         self.each(connection, sql, |table, mut row| {
@@ -293,7 +297,9 @@ impl Catalog {
                 |number: &str| table.columns.iter().position(|column| number.parse() == Ok(column.number));
             let columns: Option<_> = row.text().split(' ').take(row.parsed()?).map(position).collect();
             let (is_primary, is_identity, is_deferrable) = (row.flag(), row.flag(), row.flag());
+            let id = row.parsed()?;
             table.indexes.extend(columns.map(|columns| UniqueIndex {
+                id,
                 columns,
                 is_primary,
                 is_identity,

@@ -69,6 +69,7 @@ pub fn read(
          types (root, name, id) AS (SELECT attrelid, attname, atttypid FROM pg_attribute \
          WHERE attrelid = {oids} AND attnum > 0 AND atttypid >= 16384 \
          UNION SELECT root, name, within FROM types JOIN pg_type t ON t.oid = id, unnest(ARRAY[typbasetype, typelem] \
+         || ARRAY(SELECT rngsubtype FROM pg_range r WHERE rngtypid = id OR to_jsonb(r) ->> 'rngmultitypid' = id::text) \
          || ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0)) within WHERE within >= 16384), \
          parts AS (SELECT root, name, string_agg(part, ' ') AS list FROM types JOIN pg_type t ON t.oid = id, LATERAL \
          (SELECT e.oid || ':' || e.xmin::text FROM pg_enum e WHERE enumtypid = id UNION ALL \

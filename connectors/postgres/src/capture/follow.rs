@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use flott_cdc::follow::{self, Followed, Inspector, SourceColumn, SourceTable, Upstream};
+use flott_cdc::follow::{self, Followed, Inspector, KeyIndex, SourceColumn, SourceTable, Upstream};
 use flott_cdc::{Problems, Startup, Table, decode_progress};
 use flott_connector_base::mirror::{Field, TableName};
 use flott_connector_base::net::TlsMode;
@@ -179,8 +179,14 @@ impl Server {
             'd' | 'n' if reads_log => index.is_primary,
             _ => index.columns.iter().all(|at| found.columns[*at].is_not_null),
         };
-        let positions =
-            |index: &UniqueIndex| index.columns.iter().map(|at| kept.binary_search(at).ok()).collect();
+        // Another collation makes the server create an index anew.
+        let order = found.indexes.iter().find(|index| index.is_primary).map_or(0, |index| index.id);
+        let as_key = |index: &UniqueIndex| {
+            let positions =
+                index.columns.iter().map(|at| kept.binary_search(at).ok()).collect::<Option<_>>()?;
+            Some((positions, KeyIndex { name: index.id.to_string(), order: order.to_string() }))
+        };
+        let (key, key_index) = found.indexes.iter().filter(is_key).find_map(as_key).unzip();
         let leaves = found.partitions.iter().filter(|partition| partition.is_leaf);
         let generated = found.columns.iter().filter(|column| column.is_generated);
         let mut table = SourceTable {
@@ -190,7 +196,8 @@ impl Server {
             columns_ever: details.columns_ever,
             columns: kept.iter().map(column).collect(),
             left_out: generated.map(|column| column.attribute.name.clone()).collect(),
-            key: found.indexes.iter().filter(is_key).find_map(positions).unwrap_or_default(),
+            key: key.unwrap_or_default(),
+            key_index,
             has_old_rows: !reads_log
                 || leaves.map(|leaf| leaf.identity).chain([found.identity]).all(|one| one == 'f'),
             obstacles: Vec::new(),

@@ -43,7 +43,7 @@ pub struct Applier {
     pub floor: u64,
 }
 
-/// Where the rows of other shards are looked up.
+/// Where the other rows of a deleted key are looked up.
 pub struct Source<'a> {
     pub inspector: &'a mut dyn Inspector,
     pub log: Option<&'a dyn Log>,
@@ -110,7 +110,10 @@ impl Applier {
             let mut write = || {
                 let each = links.iter().map(|(at, batches)| changes(tables, &tables.links[*at], batches));
                 let each = each.collect::<Result<Vec<_>>>()?;
-                let changed = Vec::from_iter(links.keys().copied().zip(&each).filter(|_| shards[target] > 1));
+                let may_share_keys =
+                    |at: usize| shards[target] > 1 || !tables.links[at].conversion.is_unique();
+                let changed =
+                    Vec::from_iter(links.keys().copied().zip(&each).filter(|(at, _)| may_share_keys(*at)));
                 let mut found = survivors(tables, target, &changed, source.inspector)?;
                 if let Some(log) = source.log.filter(|_| found.iter().any(|rows| !rows.is_empty())) {
                     // A commit is in the log before queries see it.
@@ -176,7 +179,8 @@ fn ordered(shards: Vec<ChangeBatch>, is_stream: bool) -> Result<Vec<ChangeBatch>
     part(true).chain(part(false)).collect()
 }
 
-/// The rows that other shards have for the keys which the `changed` ones have deleted.
+/// The rows that remain for the keys which the `changed` links have deleted: in other shards, or in the same table if
+/// its server lets that key repeat. `UPDATE t SET k = k + 1` adds each key before it deletes it.
 fn survivors(
     tables: &Tables,
     target: usize,
@@ -185,15 +189,19 @@ fn survivors(
 ) -> Result<Vec<ChangeBatch>> {
     let (mut deletes, mut found) = (Vec::new(), Vec::new());
     for (at, rows) in changed {
-        let rows = retained((*rows).clone(), |row| rows.kinds().get(row) == RowKind::Delete)?;
+        let key = &tables.targets[target].layout.key;
+        let last = if tables.is_stream { Net::default().last_rows(rows, key)? } else { (*rows).clone() };
+        let rows = retained(last.clone(), |row| last.kinds().get(row) == RowKind::Delete)?;
         deletes.extend((!rows.is_empty()).then_some((*at, rows)));
     }
     let shards = tables.links.iter().enumerate().take_while(|_| !deletes.is_empty());
     for (own, Link { conversion, .. }) in
         shards.filter(|(_, link)| link.target == target && !tables.skips(link))
     {
-        let is_rival =
-            |at: usize| at != own && tables.links[at].conversion.key_constants == conversion.key_constants;
+        let is_rival = |at: usize| {
+            (at != own || !conversion.is_unique())
+                && tables.links[at].conversion.key_constants == conversion.key_constants
+        };
         let (key, layout) = (&conversion.key_columns, &conversion.layout);
         let of_rivals =
             Vec::from_iter(deletes.iter().filter(|(at, _)| is_rival(*at)).map(|(_, rows)| rows.clone()));

@@ -4,7 +4,7 @@
 //! keys that the log has *touched* since its start, and leaves those alone. Any other row is at least as new as the log.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, RwLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
@@ -18,6 +18,7 @@ use flott_connector_base::retry::{Retry, Stop};
 use flott_connector_base::scan::{Part, QuerySource};
 use flott_connector_base::write::fence::await_lease;
 use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
+use flott_dataflow::notices;
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_types::connector::Lookup;
@@ -52,6 +53,7 @@ pub struct Work {
     touched: RwLock<HashSet<u64>>,
     /// How far the supervisor has dealt with the log.
     position: AtomicU64,
+    has_repeated_keys: AtomicBool,
     stop: Stop,
     outcome: Mutex<Outcome>,
     pub began: Instant,
@@ -74,9 +76,19 @@ impl Work {
         progress: Option<Arc<[u8]>>,
         parts: Option<Vec<Part>>,
     ) -> Arc<Self> {
-        let (outcome, (touched, position, stop)) =
+        let (outcome, (touched, position, has_repeated_keys, stop)) =
             (Mutex::new(Outcome { parts, open: 1, ..Outcome::default() }), Default::default());
-        Arc::new(Work { kind, sources, progress, touched, position, stop, outcome, began: Instant::now() })
+        Arc::new(Work {
+            kind,
+            sources,
+            progress,
+            touched,
+            position,
+            has_repeated_keys,
+            stop,
+            outcome,
+            began: Instant::now(),
+        })
     }
 
     /// Call it before the log's rows with these keys are written.
@@ -245,8 +257,16 @@ impl Reader {
         let mut flush = |chunk: &mut Vec<ChangeBatch>, rest: Part| {
             let mut rows =
                 if chunk.is_empty() { None } else { Some(ChangeBatch::concat(&std::mem::take(chunk))?) };
-            if !source.is_unique() {
-                rows = rows.map(|rows| Net::default().last_rows(&rows, &source.layout.key)).transpose()?;
+            if let Some(all) = rows.as_mut().filter(|_| !source.is_unique()) {
+                let count = all.len();
+                *all = Net::default().last_rows(all, &source.layout.key)?;
+                if all.len() < count && !work.has_repeated_keys.swap(true, Ordering::Relaxed) {
+                    notices::say(&format!(
+                        "table '{}': several rows have the same 'primary-keys', and the target gets only one of them; \
+                         `flott verify` names those keys",
+                        source.source.name
+                    ));
+                }
             }
             rows.iter().try_for_each(|rows| self.write(work, rows))?;
             let mut outcome = lock(&work.outcome);

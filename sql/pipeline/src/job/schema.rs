@@ -1,4 +1,4 @@
-//! Brings the targets in line with the source's catalog, and with what the capture reports.
+//! Brings the targets in line with the source's catalog.
 //!
 //! Rows are always decoded by the catalog as it was last read. Unless a change is known to leave all values as they were,
 //! its table is read again. So it does not matter where in the log the change lies, nor how many were missed.
@@ -7,16 +7,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flott_cdc::{Event, Startup};
+use flott_cdc::Startup;
 use flott_connector_base::mirror::{Ddl, Described, Layout, TableName};
 use flott_connector_base::retry::{cancelled, transient};
 use flott_connector_base::write::fence::await_lease;
 use flott_dataflow::notices;
 use flott_schema::{Error, ErrorKind, Result};
 
+use super::events::refusal;
 use super::state::{LinkState, Phase, State, TargetState};
 use super::supervisor::Session;
-use super::tables::{Link, Target, now_ms};
+use super::tables::{Link, Target, link_name, now_ms};
 use crate::definition::{Behavior, Change, MARK, Policy};
 use crate::plan::conversion::Conversion;
 use crate::plan::drift::{self, Drift};
@@ -31,13 +32,6 @@ const TIME_SHARE: u32 = 20;
 /// A table with more is read again.
 const TOLERATED_MAX: usize = 200;
 const FORMER_TARGETS_MAX: usize = 5000;
-const FOLLOW_ALL: &str = "to follow it, set the sink's 'exclude.schema.changes' to [drop.table]";
-
-type LinkName = (TableName, TableName);
-
-fn link_name(state: &LinkState) -> LinkName {
-    (state.source.name.clone(), state.target.clone())
-}
 
 /// What is to become of a target that is new, or whose sources have changed.
 struct Outlook {
@@ -50,89 +44,6 @@ struct Outlook {
 }
 
 impl Session<'_> {
-    /// Handles what the capture has reported. Returns whether that has started it anew.
-    pub(super) fn hear(&mut self) -> Result<bool> {
-        let events = self.log.as_ref().map(|log| log.take_events()).unwrap_or_default();
-        let is_news = |(_, event): &(usize, Event)| !matches!(event, Event::Emptied(_) | Event::Ddl);
-        let named = Vec::from_iter(
-            events.iter().map(|(at, event)| (link_name(&self.tables.links[*at].state), event)),
-        );
-        // What a new capture would not report again, since the progress passes it, is handled all the same.
-        let is_restarted = events.iter().any(is_news) && self.look(true)?;
-        let positions = (!events.is_empty())
-            .then(|| self.tables.links.iter().map(|link| link_name(&link.state)).zip(0..));
-        let positions = HashMap::<_, usize>::from_iter(positions.into_iter().flatten());
-        for (name, event) in named {
-            match (positions.get(&name), event) {
-                (_, Event::Ddl) => self.next_look = self.next_look.min(Instant::now() + POLL / 5),
-                (Some(at), event) => self.judge(*at, event)?,
-                (None, _) => {}
-            }
-        }
-        Ok(is_restarted)
-    }
-
-    fn judge(&mut self, at: usize, event: &Event) -> Result<()> {
-        let (policy, LinkState { source, tolerated, .. }) =
-            (&self.task.pipeline.policy, &self.tables.links[at].state);
-        let has_ids = source.id != 0;
-        let (cause, may_lack_rows) = match event {
-            Event::Columns(logged) if !drift::fits(source, logged, tolerated) => {
-                ("the log has rows with other columns".into(), false)
-            }
-            Event::ColumnDropped(name)
-                if source.columns.iter().any(|own| own.field.name.eq_ignore_ascii_case(name)) =>
-            {
-                (format!("its column '{name}' was dropped and added again"), false)
-            }
-            Event::Emptied(cause) if policy.behavior == Behavior::Exception => {
-                return Err(refusal(&source.name, cause));
-            }
-            Event::Emptied(cause) if !policy.allows(Change::TruncateTable) => {
-                self.keep_rows(self.tables.links[at].target, &source.name.clone(), cause);
-                self.tables.links[at].state.last_change = Some((now_ms(), cause.clone()));
-                return Ok(());
-            }
-            Event::Emptied(cause) => {
-                // The rows that the target had before go with the table's.
-                let target = self.tables.links[at].target;
-                if self.tables.links.iter().filter(|link| link.target == target).count() > 1 {
-                    self.reread(at, cause.clone(), true);
-                    self.tables.reread_rivals(target);
-                } else {
-                    self.tables.targets[target].state.keeps_rows = false;
-                }
-                (cause.clone(), true)
-            }
-            Event::Doubt(cause) => (cause.clone(), true),
-            Event::Rewritten(cause) => (cause.clone(), false),
-            _ => return Ok(()),
-        };
-        // Without ids, the catalog does not tell whether a new column has values.
-        self.tables.links[at].state.may_lack_columns = !has_ids;
-        self.reread(at, cause, may_lack_rows);
-        Ok(())
-    }
-
-    fn reread(&mut self, at: usize, cause: String, may_lack_rows: bool) {
-        let link = &mut self.tables.links[at];
-        if !link.is_waiting() {
-            notices::say(&format!("table '{}': {cause}; the job reads it again", link.state.source.name));
-            link.state.last_change = Some((now_ms(), cause));
-        }
-        self.tables.reread(at, may_lack_rows);
-    }
-
-    fn keep_rows(&mut self, at: usize, source: &TableName, cause: &str) {
-        let target = &mut self.tables.targets[at];
-        target.pause();
-        (target.state.keeps_rows, target.state.must_sweep) = (true, false);
-        let own = &target.state.name;
-        notices::say(&format!(
-            "table '{source}': {cause}, and '{own}' keeps those rows; `flott resync` removes them; {FOLLOW_ALL}"
-        ));
-    }
-
     /// Reads the catalog, unless its digest is as it was. Returns whether that has started the capture anew.
     pub(super) fn look(&mut self, is_urgent: bool) -> Result<bool> {
         let (began, digest) = (Instant::now(), self.inspector.digest()?);
@@ -254,9 +165,12 @@ impl Session<'_> {
                 let may_drop = pipeline.policy.allows(Change::DropTable)
                     && !pipeline.shares_targets
                     && state.is_some_and(|state| !state.keeps_rows);
+                let needs_rebuild = |drift: &Drift| {
+                    drift.needs_rebuild || drift.retypes_key && !self.mirror.traits().retypes_keys
+                };
                 let is_rebuilt = may_drop
                     && marks.len() == 1
-                    && own.clone().any(|(_, drift)| drift.as_ref().is_some_and(|drift| drift.needs_rebuild));
+                    && own.clone().any(|(_, drift)| drift.as_ref().is_some_and(needs_rebuild));
                 let renamed = Vec::from_iter(
                     own.flat_map(|(_, drift)| drift.iter().flat_map(|drift| drift.renamed.clone())),
                 );
@@ -427,6 +341,12 @@ impl Session<'_> {
         if let names @ [_, ..] = &outlook.steps.unwritten[..] {
             self.say(format!("the target '{name}' lacks '{}', which is not copied", names.join("', '")));
         }
+        if let misfits @ [_, ..] = &outlook.steps.misfits[..] {
+            self.say(format!(
+                "in the target '{name}', {}; `flott verify` finds altered values",
+                misfits.join(", and ")
+            ));
+        }
         let layout = Arc::new(outlook.steps.layout.clone());
         let mut state =
             state.filter(|_| outlook.comment.is_some() || self.tables.is_stream).cloned().unwrap_or_default();
@@ -592,9 +512,4 @@ impl Session<'_> {
         }
         Ok(())
     }
-}
-
-fn refusal(table: &TableName, cause: &str) -> Error {
-    Error::configuration(format!("table '{table}': {cause}, and 'schema.change.behavior' is 'exception'"))
-        .with_remedy("go on with 'evolve' or 'lenient'; nothing is lost meanwhile")
 }

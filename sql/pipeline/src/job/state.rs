@@ -1,8 +1,10 @@
 //! What checkpoints hold. Each change of these types needs a new version, and an upgrade from the old one.
+//!
+//! The index of each link's key follows the state. Older checkpoints end before that list.
 
 use std::sync::Arc;
 
-use flott_cdc::follow::SourceTable;
+use flott_cdc::follow::{KeyIndex, SourceTable};
 use flott_connector_base::mirror::TableName;
 use flott_connector_base::scan::Part;
 use flott_schema::{Error, ErrorKind, Result};
@@ -76,34 +78,45 @@ pub struct TargetState {
 
 impl State {
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![VERSION]).expect("the state is plain data, which postcard writes")
+        let indexes = Vec::from_iter(self.links.iter().map(|link| &link.source.key_index));
+        postcard::to_extend(&(self, indexes), vec![VERSION])
+            .expect("the state is plain data, which postcard writes")
     }
 
     /// A job without a snapshot has no bytes.
     pub fn decode(bytes: &[u8]) -> Result<State> {
-        start_of(bytes)
+        let (mut state, rest) = start_of::<State>(bytes)?;
+        if !rest.is_empty() {
+            let indexes: Vec<Option<KeyIndex>> = postcard::from_bytes(rest).map_err(|_| unreadable())?;
+            for (link, index) in state.links.iter_mut().zip(indexes) {
+                Arc::make_mut(&mut link.source).key_index = index;
+            }
+        }
+        Ok(state)
     }
 }
 
 impl Head {
     pub fn decode(state: &[u8]) -> Result<Head> {
-        start_of(state)
+        Ok(start_of(state)?.0)
     }
 }
 
-fn start_of<T: Default + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    let value = match bytes.split_first() {
-        None => Some(T::default()),
-        Some((&VERSION, rest)) => postcard::from_bytes(rest).ok(),
-        Some(_) => None,
-    };
-    value.ok_or_else(|| {
-        Error::new(
-            ErrorKind::Snapshot,
-            "the snapshot holds the state of a pipeline that this version cannot read",
-        )
-        .with_remedy("use the version that wrote it")
-    })
+/// With the bytes after it.
+fn start_of<T: Default + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8])> {
+    match bytes.split_first() {
+        None => Ok(Default::default()),
+        Some((&VERSION, rest)) => postcard::take_from_bytes(rest).map_err(|_| unreadable()),
+        Some(_) => Err(unreadable()),
+    }
+}
+
+fn unreadable() -> Error {
+    Error::new(
+        ErrorKind::Snapshot,
+        "the snapshot holds the state of a pipeline that this version cannot read",
+    )
+    .with_remedy("use the version that wrote it")
 }
 
 #[cfg(test)]
@@ -138,7 +151,7 @@ mod tests {
             Phase::Reading { parts: Some(vec![vec![1, 2]]) },
             Phase::Following,
         ];
-        let state = State {
+        let mut state = State {
             head: Head { serial: 9, progress: [2, 0].into() },
             id: 1 << 100,
             former_targets: vec![(TableName::new("copy", "old"), true)],
@@ -154,5 +167,10 @@ mod tests {
         assert_eq!(State::decode(frozen).ok().as_ref(), Some(&state), "written as {:?}", state.encode());
         assert_eq!(Head::decode(frozen).unwrap(), state.head);
         assert!(State::decode(&[&[2], &frozen[1..]].concat()).is_err());
+
+        let index = KeyIndex { name: "k".into(), order: "C".into() };
+        Arc::make_mut(&mut state.links[1].source).key_index = Some(index);
+        let with_indexes = [frozen, &b"\x03\0\x01\x01k\x01C\0"[..]].concat();
+        assert_eq!((state.encode(), State::decode(&with_indexes).unwrap()), (with_indexes, state));
     }
 }

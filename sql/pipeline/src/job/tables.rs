@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use flott_cdc::follow::Scan;
-use flott_connector_base::mirror::Layout;
+use flott_connector_base::mirror::{Layout, TableName};
 
 use super::readers::Work;
 use super::state::{LinkState, Phase, TargetState};
@@ -38,6 +38,10 @@ pub struct Tables {
     pub is_stream: bool,
     /// Others write to the targets too.
     pub are_shared: bool,
+}
+
+pub fn link_name(state: &LinkState) -> (TableName, TableName) {
+    (state.source.name.clone(), state.target.clone())
 }
 
 pub fn now_ms() -> i64 {

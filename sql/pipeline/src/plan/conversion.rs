@@ -151,7 +151,10 @@ impl Conversion {
         };
         let converted = ChangeBatch::new(rows.len(), columns.into())?
             .with_kinds(Kinds::Each((0..rows.len()).map(kind).collect()))?;
-        retained(converted, |row| filtered == Filtered::Deleted || passes(row))
+        // Where keys may repeat, each delete costs a lookup, and a new row has no earlier version.
+        let is_deleted =
+            |row: usize| filtered == Filtered::Deleted && (self.is_unique() || own(row) != RowKind::Insert);
+        retained(converted, |row| passes(row) || is_deleted(row))
     }
 
     /// Fails at a row with a null in its key, or with `drops`, leaves it out.

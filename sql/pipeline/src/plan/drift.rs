@@ -2,7 +2,7 @@
 
 use flott_cdc::follow::{SourceColumn, SourceTable};
 
-use super::types::grows_exactly;
+use super::types::keeps_text;
 
 #[derive(Debug, Default, PartialEq)]
 pub struct Drift {
@@ -17,6 +17,7 @@ pub struct Drift {
     pub needs_reread: bool,
     /// Whether no `ALTER` of a copy may lead to the new table.
     pub needs_rebuild: bool,
+    pub retypes_key: bool,
 }
 
 /// Without ids, a column that has another name in the same place is taken to be renamed. The table is read again anyway.
@@ -64,8 +65,9 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
             };
             drift.note(
                 format!("made '{name}' {ty}"),
-                has_new_values || !grows_exactly(&before.field.ty, &column.field.ty),
+                has_new_values || !keeps_text(&before.field.ty, &column.field.ty),
             );
+            drift.retypes_key |= new.key.contains(&at) && before.field.ty != column.field.ty;
             drift.harmless.push(name.clone());
             drift.needs_rebuild |= old.id != new.id;
         } else {
@@ -85,6 +87,10 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
     if key(old) != key(new) && drift.renamed.is_empty() {
         drift.note("given it another key".into(), true);
         drift.needs_rebuild = true;
+    } else if old.id == new.id
+        && old.key_index.as_ref().is_some_and(|own| Some(own) != new.key_index.as_ref())
+    {
+        drift.note("rebuilt its key".into(), true);
     }
     drift
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Wanted;
 use super::types::{grows_exactly, holds, wider};
-use crate::definition::{Change, Policy};
+use crate::definition::{Change, MARK, Policy};
 
 /// What the job has last made of a target. Checkpoints hold it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -27,6 +27,8 @@ pub struct Steps {
     pub reread: Option<String>,
     /// Columns that cannot hold all values, each with what it cannot.
     pub losses: Vec<String>,
+    /// The same for columns that the job has not made, and leaves as they are.
+    pub misfits: Vec<String>,
     /// The columns that the target lacks, and does not get.
     pub unwritten: Vec<String>,
 }
@@ -42,6 +44,16 @@ pub struct Evolution<'a> {
     pub mark: &'a str,
 }
 
+/// What the job knows of the field for which a target's column was made.
+#[derive(Clone, Copy, PartialEq)]
+enum History {
+    /// It is the same, or the user has made the column.
+    Same,
+    Changed,
+    /// It may have had another native type.
+    Unknown,
+}
+
 impl Steps {
     pub fn known(&self, wanted: &Wanted) -> Known {
         let written = self.layout.columns.iter().map(|column| column.name.clone()).collect();
@@ -52,8 +64,8 @@ impl Steps {
 impl Evolution<'_> {
     pub fn steps(&self, found: Option<Described>) -> Result<Steps> {
         let layout = Layout { name: self.wanted.name.clone(), columns: Vec::new(), key: Vec::new() };
-        let mut steps =
-            Steps { ddl: Vec::new(), layout, reread: None, losses: Vec::new(), unwritten: Vec::new() };
+        let (ddl, reread, losses, misfits, unwritten) = Default::default();
+        let mut steps = Steps { ddl, layout, reread, losses, misfits, unwritten };
         match found {
             _ if self.mirror.traits().is_stream => self.for_stream(&mut steps),
             Some(found) => self.alter(found, &mut steps)?,
@@ -135,7 +147,14 @@ impl Evolution<'_> {
                     steps.reread =
                         steps.reread.take().or((!has_values)
                             .then(|| format!("the target's '{}' was not written so far", own.name)));
-                    self.fit(field, own, before.is_some_and(|before| before != field), steps)?;
+                    let history = match before {
+                        Some(before) if before != field => History::Changed,
+                        None if self.wanted.has_native_types && found.comment.starts_with(MARK) => {
+                            History::Unknown
+                        }
+                        _ => History::Same,
+                    };
+                    self.fit(field, own, history, steps)?;
                 }
                 None if self.policy.allows(Change::AddColumn) => {
                     let stored = self.make(field, field, steps)?;
@@ -199,22 +218,26 @@ impl Evolution<'_> {
             .with_remedy("give it that key, or name its own as 'primary-keys' of a transform, or drop it: the job then creates it anew")
     }
 
-    /// `own` is the target's column for a field that `has_changed` in the source, or has not.
-    fn fit(&self, field: &Field, own: &Field, has_changed: bool, steps: &mut Steps) -> Result<()> {
+    /// `own` is the target's column for the field.
+    fn fit(&self, field: &Field, own: &Field, history: History, steps: &mut Steps) -> Result<()> {
         let stored = self.stored(field)?.0;
         let (own, is_key) =
             (&Field { name: field.name.clone(), ..own.clone() }, self.wanted.key.contains(&field.name));
         let widest = |other: &Field| Ok::<_, Error>(self.stored(&wider(own, other))?.0);
-        let next = if has_changed && self.policy.is_exact() { stored.clone() } else { widest(&stored)? };
+        let is_exact = history == History::Changed && self.policy.is_exact();
+        let next = if is_exact { stored.clone() } else { widest(&stored)? };
         let is_wide_enough = holds(&own.ty, &stored.ty);
         if own.native == stored.native {
             self.write(field, &stored, steps);
-        } else if is_wide_enough && !has_changed
+        } else if is_wide_enough && history == History::Same
             || next.native == own.native
             || !self.policy.allows(Change::AlterColumnType)
         {
-            steps.losses.extend(
-                (!is_wide_enough).then(|| {
+            // Such a column may round, trim or respell.
+            let is_special =
+                matches!(own.ty, Type::String | Type::Bytes) && widest(&stored)?.native != own.native;
+            steps.misfits.extend(
+                (!is_wide_enough || is_special).then(|| {
                     format!("'{}' as {} cannot hold all of {}", own.name, own.native, stored.native)
                 }),
             );
@@ -224,7 +247,7 @@ impl Evolution<'_> {
             // A cast could fail at values that the source has replaced by now.
             let is_in_place =
                 is_key || widest(&next)?.native == next.native && self.mirror.retypes(&own.ty, &next.ty);
-            if !is_in_place || !grows_exactly(&own.ty, &next.ty) {
+            if !is_in_place || !grows_exactly(own, &next.ty) {
                 steps.reread = Some(format!("the target's '{}' becomes {}", own.name, next.native));
             }
             match is_in_place {

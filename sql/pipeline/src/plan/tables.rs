@@ -37,6 +37,8 @@ pub struct Wanted {
     /// The dates, times and decimals that can pass as their server's text, which also spells `infinity`, `NaN`
     /// and zero dates.
     pub verbatim: Vec<String>,
+    /// Whether the source is of the target's kind, and so passes on its own types.
+    pub has_native_types: bool,
 }
 
 /// A table that the file asks for, and that is not copied.
@@ -218,6 +220,7 @@ fn wanted(
     Ok(Wanted {
         name,
         verbatim: columns.iter().filter(is_verbatim).map(|field| field.name.clone()).collect(),
+        has_native_types: traits.dialect == dialect,
         columns,
         key: shape.key.clone(),
         partition_keys,

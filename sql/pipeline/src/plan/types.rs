@@ -44,10 +44,21 @@ pub fn holds(wide: &Type, narrow: &Type) -> bool {
     wider_type(wide, narrow) == *wide
 }
 
-/// Whether every server converts the values as Flott does.
-pub fn grows_exactly(from: &Type, to: &Type) -> bool {
-    let is_time = matches!(to, Type::Timestamp(_) | Type::TimestampLtz(_));
-    from == to || holds(to, from) && (is_time || digits(to).is_some())
+/// Whether the values of a source's column keep their text too, which a target or a transform may depend on.
+pub fn keeps_text(from: &Type, to: &Type) -> bool {
+    from == to || holds(to, from) && digits(from).zip(digits(to)).is_some_and(|(old, new)| old.1 == new.1)
+}
+
+/// Whether every server converts the values of a target's column as Flott does.
+pub fn grows_exactly(from: &Field, to: &Type) -> bool {
+    match to {
+        // The cast of an `inet` to text adds its mask.
+        Type::String => {
+            from.ty == *to && ["char", "text", "String"].iter().any(|word| from.native.contains(word))
+        }
+        Type::Timestamp(_) | Type::TimestampLtz(_) => holds(to, &from.ty),
+        _ => from.ty == *to || holds(to, &from.ty) && digits(to).is_some(),
+    }
 }
 
 /// Of `varchar(20)` and the like: the name, and the length.

@@ -40,6 +40,7 @@ impl Log<'_> {
                     match alteration {
                         Alteration::RenameTable(to) => replaced(to),
                         Alteration::Drop(column) => self.report(name, Event::ColumnDropped(column.clone())),
+                        Alteration::DropIndex(index) => self.report(name, Event::IndexDropped(index.clone())),
                         Alteration::MovesRows(None) => {
                             self.report(name, Event::Emptied("ALTER TABLE has removed rows".into()))
                         }
@@ -77,7 +78,9 @@ fn rewrite(alteration: &Alteration, layout: Option<&Layout>, is_lenient: bool) -
                 .zip(after.as_ref().and_then(|new| new.column(old)));
             let keeps_values = versions.is_some_and(|(old, new)| {
                 let is_renumbered = (old.counts, new.counts) == (Some(false), Some(true));
-                old.widens_to(new) && !is_renumbered && !(is_lenient && old.lenient_loss(new).is_some())
+                // A target may hold the text of a value, or something that is computed from it.
+                let keeps_text = old.widens_to(new) && !old.pads_to(new);
+                keeps_text && !is_renumbered && !(is_lenient && old.lenient_loss(new).is_some())
             });
             (*is_generated || !same_name(old, &column.name) || !keeps_values)
                 .then(|| format!("ALTER TABLE has rewritten its column '{old}'"))

@@ -180,6 +180,16 @@ impl Definition {
         }
     }
 
+    /// Whether the values of a wider column get more digits after the point, or more bytes.
+    pub fn pads_to(&self, new: &Definition) -> bool {
+        match &*self.ty {
+            "decimal" => self.number(1, 0) != new.number(1, 0),
+            "datetime" | "timestamp" | "time" => self.number(0, 0) != new.number(0, 0),
+            "bit" => self.number(0, 1) != new.number(0, 1),
+            _ => false,
+        }
+    }
+
     /// What a wider column may still do to values that do not fit it, where a strict session would have failed.
     pub fn lenient_loss(&self, new: &Definition) -> Option<&'static str> {
         let has_all_letters = match (self.charset.as_deref(), new.charset.as_deref()) {

@@ -72,6 +72,8 @@ pub enum Alteration {
         is_generated: bool,
     },
     Drop(String),
+    /// Or a constraint of that name.
+    DropIndex(String),
     RenameColumn(String, String),
     RenameTable(TableName),
     Charset {
@@ -175,6 +177,10 @@ impl Scope<'_> {
         } else if words.eat_any(&["DROP TABLE", "DROP TABLES"]) {
             words.eat("IF EXISTS");
             Statement::Drop(words.list().iter_mut().filter_map(|words| self.table(words)).collect())
+        } else if words.eat("DROP INDEX") {
+            words.eat("IF EXISTS");
+            let (index, _) = (words.name()?, words.eat("ON"));
+            Statement::Alter(self.table(&mut words)?, vec![Alteration::DropIndex(index)])
         } else if words.eat_any(&["DROP DATABASE", "DROP SCHEMA"]) {
             words.eat("IF EXISTS");
             Statement::DropDatabase(self.cased(words.name()?))
@@ -291,7 +297,12 @@ impl Scope<'_> {
             };
             return parts.filter(|part| !{ *part }.eat_any(NOT_COLUMNS)).map(add).collect();
         } else if words.eat("DROP") {
-            if words.eat_any(NOT_COLUMNS) {
+            if words.eat("PRIMARY") {
+                return Some(vec![Alteration::DropIndex("PRIMARY".into())]);
+            } else if words.eat_any(&["INDEX", "KEY", "CONSTRAINT"]) {
+                words.eat("IF EXISTS");
+                return Some(Vec::from_iter(words.name().map(Alteration::DropIndex)));
+            } else if words.eat_any(NOT_COLUMNS) {
                 return Some(Vec::new());
             }
             let _ = (words.eat("COLUMN"), words.eat("IF EXISTS"));
@@ -413,6 +424,7 @@ impl Statement {
                 }
                 Alteration::Add { place: Place::Default, .. }
                 | Alteration::Charset { converts: false, .. }
+                | Alteration::DropIndex(_)
                 | Alteration::MovesRows(_) => false,
                 _ => table == name,
             }),

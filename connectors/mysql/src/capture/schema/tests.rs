@@ -74,6 +74,20 @@ fn alterations_apply_as_in_the_server() {
 }
 
 #[test]
+fn a_dropped_index_is_named() {
+    for (text, index) in [
+        ("ALTER TABLE t DROP PRIMARY KEY", "PRIMARY"),
+        ("ALTER TABLE t DROP KEY IF EXISTS `k`, DROP FOREIGN KEY f", "k"),
+        ("drop index k on shop.t algorithm = inplace", "k"),
+    ] {
+        assert_eq!(
+            parse(text),
+            Statement::Alter(name("shop", "t"), vec![Alteration::DropIndex(index.into())])
+        );
+    }
+}
+
+#[test]
 fn a_write_names_the_tables_that_it_may_change() {
     let writes =
         |text| matches!(parse(text), Statement::Write(tables) if tables.contains(&name("shop", "t")));

@@ -1,0 +1,99 @@
+//! Values that pass as their text, because no type of SQL holds them.
+
+use super::{Pipeline, Target, pair};
+use crate::servers::database::Product;
+
+#[test]
+fn long_numbers_are_compared_exactly_and_other_uses_need_a_cast() {
+    for product in [Product::Postgres, Product::Mysql] {
+        let Some((source, target)) = pair(product) else { return };
+        source.run(
+            "CREATE TABLE t (id INT PRIMARY KEY, a DECIMAL(65, 30), b DECIMAL(50, 0));
+             INSERT INTO t VALUES (1, 0.99, 0), (2, 0, -1), (3, 9, 10), (4, 100, 20), (5, 0.000000000000000000000000000001, 0),
+               (6, 5000000000, 1), (7, 7.5, 1), (8, NULL, 1), (9, 30, 1)",
+        );
+        let filter =
+            "amount > 0 AND a > b AND a NOT IN (7.5, 1e9) AND a NOT BETWEEN 29 AND '30' OR a IS NULL";
+        let transform =
+            "transform:\n  - source-table: \\.*.t\n    projection: id, a AS amount, CAST(b AS INT) AS n";
+        let mut pipeline = Pipeline::new(&source, &target, &format!("{transform}\n    filter: {filter}"));
+        pipeline.start();
+        pipeline.await_rows("t", "id, n", &["1|0", "4|20", "5|0", "6|1", "8|1"]);
+        pipeline.edit("CAST(b AS INT)", "GREATEST(a, b)");
+        let refused = pipeline.flott(&["run", "--plan", "p.yaml"]);
+        assert!(format!("{refused:?}").contains("CAST(a AS DECIMAL(38, 10))"), "{refused:?}");
+    }
+}
+
+#[test]
+fn a_column_that_returns_with_another_type_keeps_its_values() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, a money, b numeric, c varchar(2)); INSERT INTO t VALUES (1, 1, 1, 'a')");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("ALTER TABLE t DROP a, DROP b, DROP c");
+    pipeline.wait_for("dropped 'a'");
+    source.run("ALTER TABLE t ADD a numeric, ADD b text, ADD c varchar(9); INSERT INTO t VALUES (2, 1.23456, '007', 'longer')");
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_new_job_widens_its_old_target_and_warns_of_a_foreign_one() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run("CREATE TABLE t (id BINARY(4) PRIMARY KEY, a TIME, b DOUBLE(7, 2)); INSERT INTO t VALUES ('abcd', '10:00', 1)");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.await_equal("t");
+    pipeline.kill();
+    std::fs::remove_dir_all(pipeline.folder.path().join("state")).unwrap();
+    source.run(
+        "ALTER TABLE t MODIFY id VARBINARY(4), MODIFY a TIME(3), MODIFY b DOUBLE; INSERT INTO t VALUES ('a', '10:00:00.7', 1.2345);
+         CREATE TABLE u (id INT PRIMARY KEY, a TIME(3))",
+    );
+    target.database().run("CREATE TABLE u (id INT PRIMARY KEY, a TIME)");
+    pipeline.start();
+    pipeline.await_equal("t");
+    pipeline.wait_for("'a' as time cannot hold all of time(3)");
+}
+
+#[test]
+fn a_widening_that_changes_the_text_of_a_key_leaves_no_stale_row() {
+    let Some((source, target)) = Product::Mysql.database().zip(Product::Postgres.database()) else { return };
+    source.run(
+        "CREATE TABLE t (id TIME PRIMARY KEY); INSERT INTO t VALUES ('10:00'), ('11:00');
+         CREATE TABLE u (id INT PRIMARY KEY, a DECIMAL(5, 1), b CHAR(9) AS (CONCAT('$', a)) STORED); INSERT INTO u (id, a) VALUES (1, 1.5)",
+    );
+    let mut pipeline = Pipeline::new(&source, &Target::Jdbc(target), "");
+    pipeline.start();
+    pipeline.wait_for("tables: 2 following");
+    source.run("ALTER TABLE t MODIFY id TIME(3); DELETE FROM t WHERE id = '11:00'; ALTER TABLE u MODIFY a DECIMAL(8, 3)");
+    pipeline.await_equal("t");
+    pipeline.await_equal("u");
+}
+
+#[test]
+fn decimals_in_json_keep_their_digits_within_mysql() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    let document = r#"JSON_OBJECT('it''s "é"', JSON_ARRAY(19.90, 1e-20, 0.1e0, JSON_OBJECT('', -123456789012345678.91)), 'b', 100000000000000000000)"#;
+    source.run(&format!("CREATE TABLE t (id INT PRIMARY KEY, j JSON); INSERT INTO t VALUES (1, {document}), (2, CAST(2.50 AS JSON))"));
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.await_equal("t");
+    source.run(&format!("UPDATE t SET j = {document}"));
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_renamed_label_within_a_range_is_followed() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run(
+        "CREATE TYPE mood AS ENUM ('a', 'b'); CREATE TYPE moods AS RANGE (subtype = mood);
+         CREATE TABLE t (id INT PRIMARY KEY, r moods); INSERT INTO t VALUES (1, '[a,b]')",
+    );
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("ALTER TYPE mood RENAME VALUE 'a' TO 'z'");
+    pipeline.await_equal("t");
+}
