@@ -15,9 +15,10 @@ from ..datastream.graph import Edge, Node, numbers
 from ..datastream.streams import DataStream
 from ..datastream.translation import TableOfStream
 from ..datastream.typeinfo import TypeInformation, Types, fields_of, of_columns
+from ..errors import Error
 from ..program import JobExecutionResult, Program
-from ..text import TOKENS, identifier, literal, with_clause
-from . import conversions
+from ..text import TOKENS, identifier, is_ordered, literal, with_clause
+from . import conversions, ordering
 from .results import TableResult
 from .schema import CatalogDescriptor, Schema, TableDescriptor
 from .table import StatementSet, Table
@@ -114,6 +115,10 @@ class TableConfig(Refusing):
         self.set("table.sql-dialect", sql_dialect.name.lower())
 
 
+def last_name(path: str) -> str:
+    return str(re.findall(r"(?:`[^`]*`)+", path)[-1])
+
+
 def listing(statement: str) -> Any:
     return lambda self: [
         row[0] for row in self._program.run(statement).rows() if not re.match(r"UnnamedTable\$|python\$|\$stage|py:", row[0])
@@ -132,6 +137,8 @@ class TableEnvironment(Refusing):
     def __init__(self, streams: StreamExecutionEnvironment) -> None:
         self._streams, self._program = streams, streams._program
         self._pipelines: list[StatementSet] = []
+        # The tables that have an order, by the last name of each view of them.
+        self._ordered: dict[str, Table] = {}
 
     @classmethod
     def create(cls, environment_settings: EnvironmentSettings | Configuration | None = None, **named: Any) -> Any:
@@ -143,6 +150,26 @@ class TableEnvironment(Refusing):
 
     def _path(self, path: str) -> str:
         return ".".join(part if part.startswith("`") else identifier(part) for part in re.findall(r"(?:`[^`]*`)+|[^.`]+", path))
+
+    def _ordered_view(self, path: str) -> Table | None:
+        table = self._ordered.get(last_name(path))
+        if table is None or path == table._view:
+            return table
+        # SQL may have dropped the view since, or have chosen another database.
+        try:
+            return table if table._view in self._program.run(f"SHOW CREATE VIEW {path}").rows()[0][0] else None
+        except Error:
+            return None
+
+    def _loses_order(self, sql: str) -> bool:
+        """Whether it reads the view of a sorted table without sorting again. Refuses a limit then."""
+        if not self._ordered or ordering.has(rf"{ordering.ORDER_BY}|\bgroup\s+by\b", sql):
+            return False
+        paths = re.findall(r"(?i)\bfrom\s+((?:`[^`]*`|[\w$.])+)", ordering.without_comments(sql))
+        is_lost = any(self._ordered_view(self._path(path)) for path in paths if path.strip("."))
+        if is_lost and ordering.has(ordering.LIMIT, sql):
+            raise ordering.refusal()
+        return is_lost
 
     def _select(self, query: str) -> TableResult:
         self._streams._translate()
@@ -159,6 +186,7 @@ class TableEnvironment(Refusing):
     def execute_sql(self, stmt: str) -> TableResult:
         """An INSERT does not wait for its job."""
         bare = re.sub(TOKENS, " ", stmt)
+        self._loses_order(stmt)
         if re.match(STARTS_JOB, bare):
             return self._submit([stmt])
         if found := re.fullmatch(r"(?is)\s*set\s+'([^']*)'\s*=\s*'([^']*)'[\s;]*", stmt):
@@ -179,7 +207,11 @@ class TableEnvironment(Refusing):
         return self._streams._submit([], inserts, job_name).get_job_execution_result().result()
 
     def sql_query(self, query: str) -> Table:
-        return Table(self, re.sub(r";\s*$", "", query) + "\n")
+        table = Table(self, query := re.sub(r";\s*$", "", query) + "\n")
+        if not is_ordered(query):
+            return table._in(ordering.LOST if self._loses_order(query) else None)
+        table._in(ordering.of_query(query, table._view, table._names(), table._is_valid))._query = query
+        return table
 
     def explain_sql(self, stmt: str, *extra_details: object) -> str:
         return self._program.explain([stmt])
@@ -188,7 +220,8 @@ class TableEnvironment(Refusing):
         return StatementSet(self)
 
     def from_path(self, path: str) -> Table:
-        return Table(self, f"SELECT * FROM {self._path(path)}")
+        table, ordered = Table(self, f"SELECT * FROM {self._path(path)}"), self._ordered_view(self._path(path))
+        return table._in(ordered and ordered._order)
 
     def scan(self, *table_path: str) -> Table:
         return self.from_path(".".join(table_path))
@@ -219,6 +252,8 @@ class TableEnvironment(Refusing):
         table = table_or_data_stream
         table = table if isinstance(table, Table) else self._from_stream(table, fields_or_schema)
         self._program.run(f"CREATE TEMPORARY VIEW {self._path(view_path)} AS SELECT * FROM {table}")
+        if table._order:
+            self._ordered[last_name(self._path(view_path))] = table
 
     def create_temporary_function(self, path: str, function: Declaration) -> None:
         self._program.create_function("TEMPORARY", self._path(path), declared(function))

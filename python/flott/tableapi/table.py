@@ -11,8 +11,11 @@ from flott_host.pyflink import Declaration
 
 from ..datastream.common import Refusing, Unsupported
 from ..datastream.typeinfo import fields_of
+from ..errors import Error
 from ..text import identifier
+from . import ordering
 from .expressions import OF_WINDOW, Expression, OfRow, Several, call, col, lit, text_of
+from .ordering import LOST, Order
 from .results import TableResult
 from .schema import ResolvedSchema, Schema, TableDescriptor
 from .windows import GroupWindow, OverWindow
@@ -49,6 +52,7 @@ class Sorting(NamedTuple):
     """SQL has the order, the offset and the limit in one query."""
 
     query: str
+    order: Order | None
     offset: int = 0
 
 
@@ -56,6 +60,7 @@ class Table(Refusing):
     def __init__(self, env: TableEnvironment, query: str, sorting: Sorting | None = None, view: str | None = None) -> None:
         self._env, self._query, self._sorting = env, query, sorting
         self._name = view
+        self._order = sorting.order if sorting else None
         if not sorting:
             str(self)
 
@@ -69,6 +74,8 @@ class Table(Refusing):
         return self._name
 
     def __str__(self) -> str:
+        if self._order:
+            self._env._ordered[self._view] = self
         return self._view
 
     def __getattr__(self, name: str) -> Any:
@@ -94,6 +101,38 @@ class Table(Refusing):
     def _then(self, query: str) -> Table:
         return Table(self._env, query)
 
+    def _is_valid(self, query: str) -> bool:
+        try:
+            self._then(query)
+        except Error:
+            return False
+        return True
+
+    def _in(self, order: Order | None) -> Table:
+        """Gives a new table its order."""
+        self._order = order
+        if order and order is not LOST:
+            self._sorting = Sorting(order.sorted(", ".join(map(identifier, self._names()))), order)
+            # The first rows of a stream are a changing set.
+            if self._env._program.is_batch() or not order.has_limit:
+                self._query = self._sorting.query
+        return self
+
+    def _row_by_row(self, selected: str, condition: str = "") -> Table:
+        """Keeps the order."""
+        table, order = self._then(f"SELECT {selected} FROM {self}{condition}"), self._order
+        if not order or order is LOST:
+            return table._in(order)
+        try:
+            rows = self._then(f"SELECT {selected}, {order.columns()} FROM ({order.rows}) AS {self}{condition}")
+        except Error:
+            # It aggregates all rows into one.
+            return table
+        return table._in(order._replace(rows=f"SELECT * FROM {rows}"))
+
+    def _unordered(self, query: str) -> Table:
+        return self._then(query)._in(self._order and LOST)
+
     def _chosen(self, choice: Any) -> list[str]:
         """A column, its number from 1, or a range of either."""
         names = self._names()
@@ -117,7 +156,10 @@ class Table(Refusing):
         return [col(name) for name in ([name for name in self._names() if name not in chosen] if several.is_without else chosen)]
 
     def select(self, *fields: Expression) -> Table:
-        return self._then(f"SELECT {select_list([one for field in fields for one in self._expanded(field)])} FROM {self}")
+        expanded = [one for field in fields for one in self._expanded(field)]
+        if self._order:
+            expanded = [own for one in expanded for own in (map(col, self._names()) if one._sql == "*" else [one])]
+        return self._row_by_row(select_list(expanded))
 
     def alias(self, *fields: str) -> Table:
         names = self._names()
@@ -126,12 +168,13 @@ class Table(Refusing):
         return self.select(*(col(old).alias(new) for old, new in zip(names, [*fields, *names[len(fields) :]], strict=True)))
 
     def filter(self, predicate: Expression) -> Table:
-        return self._then(f"SELECT * FROM {self} WHERE {expression(predicate)}")
+        selected = ", ".join(map(identifier, self._names())) if self._order else "*"
+        return self._row_by_row(selected, f" WHERE {expression(predicate)}")
 
     where = filter
 
     def distinct(self) -> Table:
-        return self._then(f"SELECT DISTINCT * FROM {self}")
+        return self._unordered(f"SELECT DISTINCT * FROM {self}")
 
     def add_columns(self, *fields: Expression) -> Table:
         return self.select(*map(col, self._names()), *fields)
@@ -190,7 +233,7 @@ class Table(Refusing):
         called = self._call(function)
         names = f"({', '.join(map(identifier, called._names))})" if called._names else ""
         condition = "TRUE" if predicate is None else expression(predicate)
-        return self._then(f"SELECT {selected} FROM {self} {kind} JOIN LATERAL TABLE({called}) AS `$rows`{names} ON {condition}")
+        return self._unordered(f"SELECT {selected} FROM {self} {kind} JOIN LATERAL TABLE({called}) AS `$rows`{names} ON {condition}")
 
     def join_lateral(self, table_function_call: Any, join_predicate: Expression | None = None) -> Table:
         return self._lateral("*", "INNER", table_function_call, join_predicate)
@@ -227,16 +270,28 @@ class Table(Refusing):
     intersect, intersect_all = functools.partialmethod(_with, "INTERSECT"), functools.partialmethod(_with, "INTERSECT ALL")
 
     def order_by(self, *fields: Expression) -> Table:
-        query = f"SELECT * FROM {self} ORDER BY {', '.join(text_of(expression(one)) for one in fields)}"
-        return Table(self._env, query, Sorting(query))
+        keys = [text_of(expression(one)) for one in fields]
+        query = f"SELECT * FROM {self} ORDER BY {', '.join(keys)}"
+        return Table(self._env, query, Sorting(query, ordering.by_keys(str(self), list(map(ordering.split, keys)))))
+
+    def _to_cut(self) -> Sorting:
+        if self._order is LOST:
+            raise ordering.refusal()
+        return self._sorting or Sorting(f"SELECT * FROM {self}", None)
 
     def offset(self, offset: int) -> Table:
-        query = self._sorting.query if self._sorting else f"SELECT * FROM {self}"
-        return Table(self._env, f"{query} OFFSET {offset:d} ROWS", Sorting(query, offset))
+        query, order, before = self._to_cut()
+        clause = f"OFFSET {before + offset:d} ROWS"
+        table = Table(self._env, f"{query} {clause}", Sorting(query, order, before + offset))
+        table._order = order and order.cut(clause, False)
+        return table
 
     def fetch(self, fetch: int) -> Table:
-        query, offset = self._sorting or Sorting(f"SELECT * FROM {self}")
-        return self._then(f"{query} LIMIT {fetch:d}" + (f" OFFSET {offset:d}" if offset else ""))
+        query, order, offset = self._to_cut()
+        clause = f"LIMIT {fetch:d}" + (f" OFFSET {offset:d}" if offset else "")
+        table = self._then(f"{query} {clause}")._in(order and order.cut(clause, True))
+        table._query = f"{query} {clause}"
+        return table
 
     def limit(self, fetch: int, offset: int = 0) -> Table:
         return (self.offset(offset) if offset else self).fetch(fetch)
