@@ -63,7 +63,8 @@ class Row:
         return named_row, (own["_fields"], own["_values"]), own if len(own) > 2 else None
 
     def __contains__(self, value: object) -> bool:
-        return value in self._values
+        """A string is the name of a field, if they have names."""
+        return value in (self._fields if self._fields and isinstance(value, str) else self._values)
 
     def __lt__(self, other: Row) -> bool:
         return bool(self._values < other._values)
@@ -75,8 +76,10 @@ class Row:
         return set(self._fields) == set(names)
 
     def as_dict(self, recursive: bool = False) -> dict[str, Any]:
-        values = (one.as_dict(True) if recursive and isinstance(one, Row) else one for one in self._values)
-        return dict(zip(self._fields, values))
+        return dict(zip(self._fields, map(with_dicts, self._values) if recursive else self._values))
+
+    def get_fields_by_names(self, names: Sequence[str]) -> list[Any]:
+        return [self[name] for name in names] if self._fields else list(self._values)
 
     def __call__(self, *values: Any) -> Row:
         """A row of names makes rows with those names."""
@@ -111,7 +114,12 @@ class Row:
         return len(self._values)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Row) and self._values == other._values
+        if not isinstance(other, Row) or self._kind is not other._kind:
+            return False
+        # Released functions compare the rows that they get with rows without names.
+        if not self._fields or not other._fields or self._fields == other._fields:
+            return bool(self._values == other._values)
+        return self.as_dict() == other.as_dict()
 
     def __hash__(self) -> int:
         return hash(tuple(self._values))
@@ -120,6 +128,14 @@ class Row:
         if not self._fields:
             return f"<Row({', '.join(map(repr, self._values))})>"
         return f"Row({', '.join(f'{name}={value!r}' for name, value in self.as_dict().items())})"
+
+
+def with_dicts(value: Any) -> Any:
+    if isinstance(value, Row):
+        return value.as_dict(True)
+    if isinstance(value, dict):
+        return {key: with_dicts(one) for key, one in value.items()}
+    return list(map(with_dicts, value)) if isinstance(value, list) else value
 
 
 class DataType(str):
