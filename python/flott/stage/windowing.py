@@ -193,7 +193,8 @@ class Windowing:
             clear(self.store, (CONTENTS, home))
 
     def emit(self, window: Window, contents: Any) -> None:
-        spec, before, self.task.time = self.spec, self.task.time, window.max_timestamp()
+        """As in PyFlink, the results have the time of the row or the timer that has fired the window."""
+        spec = self.spec
         if spec.function is None:
             self.ports.emit(contents)
         else:
@@ -202,10 +203,10 @@ class Windowing:
                 self.ports.emit_all(spec.function.process(*key, self.context, elements))
             else:
                 self.ports.emit_all(getattr(spec.function, "apply", spec.function)(*key, window, elements))
-        self.task.time = before
 
     def on_timer(self, time: int, namespace: bytes) -> None:
         window: Any = window_of(namespace)
+        self.task.time = time
         trigger, home, at = self.spec.trigger, self.context._enter(window), 0
         sessions = self.store.record.get(SESSIONS, [])
         if self.is_merging:
