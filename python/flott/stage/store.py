@@ -5,6 +5,7 @@ from __future__ import annotations
 import pickle
 from collections.abc import Iterable, Iterator
 from typing import Any
+from weakref import WeakSet
 
 from flott_host.pyflink import Refusal
 
@@ -47,10 +48,14 @@ class Store:
         self.records: dict[bytes, Record] = {}
         self.used: set[bytes] = set()
         self.used_maps: dict[PagedMap, bytes] = {}
+        self.views: WeakSet[ListView] = WeakSet()
+        # The key, slot and number of each page of a cleared list that a view may still read.
+        self.cleared: set[tuple[bytes, Any, int]] = set()
         self.cached_items, self.cached_max, self.resident_max = 0, CACHED_MAX, 0
 
     def load(self, keys: Iterable[bytes]) -> None:
         """Begins a batch."""
+        self.remove_cleared()
         self.trim()
         distinct = set(keys)
         self.used |= distinct
@@ -62,6 +67,22 @@ class Store:
 
     def select(self, key: bytes) -> None:
         self.key, self.record = key, self.records[key]
+
+    def views_of(self, key: bytes, slot: Any) -> list[ListView]:
+        return [view for view in self.views if view.key == key and view.slot == slot]
+
+    def release(self, key: bytes, slot: Any, page: int) -> None:
+        """Before a page of a cleared list is removed or written anew, the views that are left copy it."""
+        self.cleared.remove((key, slot, page))
+        if readers := [view for view in self.views_of(key, slot) if page < view.pages and page not in view.copies]:
+            stored = self.channel.fetch(key, page_name(slot, page))
+            for view in readers:
+                view.copies[page] = stored
+
+    def remove_cleared(self) -> None:
+        for key, slot, page in list(self.cleared):
+            self.release(key, slot, page)
+            self.channel.add(VALUE, key, page_name(slot, page))
 
     def trim(self) -> None:
         cached, resident = len(self.records) + self.cached_items, resident_bytes()
@@ -75,6 +96,7 @@ class Store:
             self.cached_items = 0
 
     def flush(self) -> None:
+        self.remove_cleared()
         for paged, key in self.used_maps.items():
             paged.flush(self, key)
         add, records = self.channel.add, self.records
@@ -107,6 +129,8 @@ class PagedList:
     def append(self, store: Store, item: Any) -> None:
         self.tail.append(item)
         if len(self.tail) == PAGE_ITEMS:
+            if (store.key, self.slot, self.pages) in store.cleared:
+                store.release(store.key, self.slot, self.pages)
             store.channel.add(VALUE, store.key, page_name(self.slot, self.pages), checked(self.tail, label(self.slot)))
             self.pages, self.tail = self.pages + 1, []
 
@@ -114,17 +138,22 @@ class PagedList:
         return ListView(self, store) if self.pages else self.tail.copy()
 
     def drop(self, store: Store) -> None:
+        if self.pages and store.views_of(store.key, self.slot):
+            # Most views are gone by the next batch, and then nothing is copied.
+            store.cleared.update((store.key, self.slot, page) for page in range(self.pages))
+            return
         for page in range(self.pages):
             store.channel.add(VALUE, store.key, page_name(self.slot, page))
-        self.pages = -1
 
 
 class ListView:
     """The items of a long list at one moment, read a page at a time."""
 
     def __init__(self, of: PagedList, store: Store) -> None:
-        self.of, self.channel, self.key, self.pages, self.tail = of, store.channel, store.key, of.pages, of.tail.copy()
+        self.slot, self.channel, self.key, self.pages, self.tail = of.slot, store.channel, store.key, of.pages, of.tail.copy()
         self.last: tuple[int, list[Any]] = -1, []
+        self.copies: dict[int, bytes] = {}
+        store.views.add(self)
 
     def __len__(self) -> int:
         return self.pages * PAGE_ITEMS + len(self.tail)
@@ -136,10 +165,8 @@ class ListView:
     def page(self, number: int) -> list[Any]:
         if number == self.pages:
             return self.tail
-        if self.of.pages < 0:
-            raise Refusal(f"{label(self.of.slot)} was cleared while it was read; copy it first, with list(state.get())")
         if self.last[0] != number:
-            self.last = number, pickle.loads(self.channel.fetch(self.key, page_name(self.of.slot, number)))
+            self.last = number, pickle.loads(self.copies.get(number) or self.channel.fetch(self.key, page_name(self.slot, number)))
         return self.last[1]
 
     def __getitem__(self, at: Any) -> Any:
