@@ -1,11 +1,24 @@
 """Corners in which a job must give what PyFlink 2.3 gives."""
 
+import enum
 import sys
+import time
+from collections import namedtuple
+from datetime import datetime
+from datetime import time as clock
+from decimal import Decimal
 
 import cloudpickle
+import numpy
 import pytest
 
-from flott.tableapi import EnvironmentSettings, TableEnvironment, col
+import flott
+from flott import datastream as ds
+from flott.datastream import Instant, Types
+from flott.stage.pickles import key_bytes
+from flott.stage.store import PAGE_ITEMS
+from flott.tableapi import EnvironmentSettings, StreamTableEnvironment, TableEnvironment, col, lit
+from flott_host.pyflink import DataTypes, MapView, Row, RowKind
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
 
@@ -16,6 +29,27 @@ def batch():
     tables.get_config().set("parallelism.default", 2)
     yield tables
     tables._streams.close()
+
+
+@pytest.fixture
+def env():
+    env = ds.StreamExecutionEnvironment()
+    env.set_parallelism(1)
+    yield env
+    env.close()
+
+
+def collected(**streams):
+    """The values of each stream, from one job."""
+    first, *others = (stream.map(lambda value, name=name: (name, value)) for name, stream in streams.items())
+    pairs = list(first.union(*others).execute_and_collect())
+    return {name: [value for own, value in pairs if own == name] for name in streams}
+
+
+def timed(stream):
+    return stream.assign_timestamps_and_watermarks(
+        ds.WatermarkStrategy.for_monotonous_timestamps().with_timestamp_assigner(lambda row, _: row[1])
+    )
 
 
 def rows_of(table):
@@ -72,3 +106,209 @@ def test_a_limit_after_a_lost_order_is_refused(batch):
         with pytest.raises(NotImplementedError, match="order"):
             call()
     assert letters(batch.sql_query("SELECT s FROM sorted ORDER BY i LIMIT 1")) == "a"
+
+
+RULES = ds.MapStateDescriptor("rules")
+
+
+class Slow(ds.Source):
+    is_bounded = True
+
+    def read(self, position):
+        for n in range(position or 0, 3):
+            time.sleep(0.2)
+            yield n, n + 1
+
+
+class Join(ds.BroadcastProcessFunction):
+    def __init__(self, mark=None):
+        self.mark = mark
+
+    def process_element(self, value, ctx):
+        yield value, len(ctx.get_broadcast_state(RULES).keys())
+
+    def process_broadcast_element(self, value, ctx):
+        ctx.get_broadcast_state(RULES).put(value, value)
+        if self.mark and value == 2 and not self.mark.exists():
+            self.mark.touch()
+            raise OSError("once")
+
+
+def test_a_batch_reads_its_broadcast_input_first_also_through_a_failure(env, tmp_path):
+    env.set_runtime_mode(ds.RuntimeExecutionMode.BATCH).set_parallelism(2)
+    env.enable_checkpointing(50).set_restart_strategy(ds.RestartStrategies.fixed_delay_restart(1, 10))
+    env.get_checkpoint_config().set_checkpoint_storage_dir(tmp_path / "checkpoints")
+    numbers, rules = env.from_collection(range(1000)), env.from_source(Slow()).broadcast(RULES)
+    inputs = {"plain": numbers, "spread": numbers.rebalance(), "keyed": numbers.key_by(lambda n: n % 3)}
+    for name, stream in inputs.items():
+        joined = stream.connect(rules).process(Join(tmp_path / "failed")).map(lambda pair: "{} {}".format(*pair), Types.STRING())
+        joined.sink_to(ds.FileSink.for_row_format(str(tmp_path / name), ds.Encoder.simple_string_encoder()).build())
+    env.execute()
+    assert (tmp_path / "failed").exists()
+    for name in inputs:
+        lines = [line for file in tmp_path.glob(f"{name}/part*") for line in file.read_text().splitlines()]
+        assert sorted(lines) == sorted(f"{n} 3" for n in range(1000)), name
+
+
+class Ticking(ds.KeyedProcessFunction):
+    def process_element(self, value, ctx):
+        for at in (4 * 10**12, 5, 6):
+            ctx.timer_service().register_processing_time_timer(at)
+        ctx.timer_service().register_event_time_timer(7)
+
+    def on_timer(self, timestamp, ctx):
+        yield timestamp, ctx.time_domain().name
+        if timestamp == 5:
+            ctx.timer_service().delete_processing_time_timer(6)
+            ctx.timer_service().register_processing_time_timer(5 * 10**12)
+
+
+def add(one, other):
+    return one[0], one[1] + other[1]
+
+
+def test_in_a_batch_processing_time_ends_with_the_rows_of_a_key(env):
+    env.set_runtime_mode(ds.RuntimeExecutionMode.BATCH)
+    rows = env.from_collection([("a", 5), ("a", 1)])
+    keyed, century = rows.key_by(lambda row: row[0]), ds.Time.days(36500)
+    assert collected(
+        tumbling=keyed.window(ds.TumblingProcessingTimeWindows.of(century)).reduce(add),
+        session=timed(rows).key_by(lambda row: row[0]).window(ds.ProcessingTimeSessionWindows.with_gap(century)).reduce(add),
+        timers=keyed.process(Ticking()),
+        joined=rows.connect(env.from_source(Slow()).broadcast(RULES)).process(Join()),
+    ) == {
+        "tumbling": [("a", 6)],
+        "session": [("a", 6)],
+        "timers": [(7, "EVENT_TIME"), (5, "PROCESSING_TIME"), (4 * 10**12, "PROCESSING_TIME"), (5 * 10**12, "PROCESSING_TIME")],
+        "joined": [(("a", 5), 3), (("a", 1), 3)],
+    }
+
+
+class Heartbeat(ds.KeyedProcessFunction):
+    def process_element(self, value, ctx):
+        self.on_timer(4 * 10**12, ctx)
+
+    def on_timer(self, timestamp, ctx):
+        ctx.timer_service().register_processing_time_timer(timestamp + 1000)
+
+
+def test_a_batch_refuses_timers_without_end(env):
+    env.set_runtime_mode(ds.RuntimeExecutionMode.BATCH)
+    with pytest.raises(flott.Error, match="would never end"):
+        list(env.from_collection([1]).key_by(abs).process(Heartbeat()).execute_and_collect())
+
+
+class Counter(ds.MapFunction):
+    def open(self, context):
+        self.count = 0
+
+    def map(self, _):
+        self.count += 1
+        return self.count
+
+    map1 = map2 = get_key = map
+
+
+def test_each_operator_has_its_own_copy_of_a_function(env):
+    numbers, counter, seen = env.from_collection([7, 8]).map(abs), Counter(), []
+
+    def note(n):
+        seen.append(n)
+        return len(seen)
+
+    assert collected(
+        objects=numbers.map(counter).map(counter),
+        closures=numbers.map(note).map(note),
+        methods=numbers.map(seen.append).map(lambda _: len(seen)),
+        selector=numbers.map(counter).key_by(counter).process(Keys()),
+        both=numbers.connect(numbers).map(counter),
+    ) == {"objects": [1, 2], "closures": [1, 2], "methods": [0, 0], "selector": [1, 2], "both": [1, 2, 3, 4]}
+
+
+class Keys(ds.KeyedProcessFunction):
+    def process_element(self, value, ctx):
+        yield ctx.get_current_key()
+
+    process_element1 = process_element2 = process_element
+
+
+class Letter(str, enum.Enum):
+    A = "a"
+
+
+def test_the_values_of_a_key_type_are_one_key(env):
+    pair = [Types.INT(), Types.DOUBLE()]
+    # The first of each keeps the bytes that it has without a type.
+    cases = {
+        "long": (Types.LONG(), [1, numpy.int64(1), True]),
+        "string": (Types.STRING(), ["a", Letter.A, numpy.str_("a")]),
+        "double": (Types.DOUBLE(), [0.0, 0, numpy.float64(0), False]),
+        "boolean": (Types.BOOLEAN(), [True, 1, numpy.True_]),
+        "decimal": (Types.BIG_DEC(), [Decimal(2), 2]),
+        "bytes": (Types.PRIMITIVE_ARRAY(Types.BYTE()), [b"a", bytearray(b"a")]),
+        "named": (Types.ROW_NAMED(["a", "b"], pair), [Row(a=1, b=2.0), Row(1, 2), Row(b=2, a=True)]),
+        "row": (Types.ROW(pair), [Row(1, None), Row(f0=True, f1=None)]),
+        "tuple": (Types.TUPLE([Types.LIST(pair[1]), pair[0]]), [([1.0], 2), namedtuple("Pair", "a b")([1], numpy.int32(2))]),
+        "mistaken": (Types.INT(), [1.5]),
+        "nothing": (Types.INT(), [None]),
+    }
+    places = env.from_collection(range(12)).map(abs)
+    selectors = {name: (lambda at, keys=keys: keys[at % len(keys)], type) for name, (type, keys) in cases.items()}
+    streams = {name: places.key_by(*selector).process(Keys()) for name, selector in selectors.items()}
+    found = collected(**streams, connected=places.connect(places).key_by(bool, lambda at: min(at, 1), Types.INT()).process(Keys()))
+    wanted = {name: {key_bytes(keys[0])} for name, (_, keys) in cases.items()} | {"connected": {b"i0", b"i1"}}
+    assert {name: set(map(key_bytes, keys)) for name, keys in found.items()} == wanted
+
+
+def test_rows():
+    assert "a" in Row(a=1) and "b" not in Row(a="b") and 1 in Row(1)
+    assert Row(a=[Row(x=1)], b={"k": [Row(y=2)]}).as_dict(True) == {"a": [{"x": 1}], "b": {"k": [{"y": 2}]}}
+    assert Row(a=1) != Row(b=1) and Row(1) != Row.of_kind(RowKind.DELETE, 1)
+    assert Row(a=1, b=2) == Row(b=2, a=1) != Row(a=2, b=1)
+    assert Row(a=1, b=2).get_fields_by_names(["b"]) == [2] and Row(1, 2).get_fields_by_names(["x", "y"]) == [1, 2]
+
+
+def test_what_functions_of_release_0_1_2_may_ask_of_a_row():
+    assert None in Row(a=None) and Row(a=1) == Row(1) and {Row(a=1): 2}[Row(1)] == 2
+
+
+class Stamp(ds.ProcessFunction):
+    def process_element(self, value, ctx):
+        yield ctx.timestamp()
+
+
+def test_the_result_of_a_window_has_the_time_of_what_fired_it(env):
+    keyed = timed(env.from_collection([("a", at) for at in (1, 2, 11, 12)])).key_by(lambda row: row[0])
+    tumbling = ds.TumblingEventTimeWindows.of(10)
+    pairs = keyed.count_window(2).reduce(add)
+    assert collected(
+        count=pairs.process(Stamp()),
+        then=pairs.key_by(lambda row: row[0]).window(tumbling).reduce(add),
+        early=keyed.window(tumbling).trigger(ds.CountTrigger(2)).reduce(add).process(Stamp()),
+        plain=keyed.window(tumbling).reduce(add).process(Stamp()),
+    ) == {"count": [2, 12], "then": [("a", 3), ("a", 23)], "early": [2, 12], "plain": [9, 19]}
+
+
+class Buffer(ds.KeyedProcessFunction):
+    def open(self, context):
+        self.items, self.kept = context.get_list_state(ds.ListStateDescriptor("items")), None
+
+    def process_element(self, n, ctx):
+        long = list(range(n, n + 3 * PAGE_ITEMS + 5))
+        if n == 0:
+            self.items.add_all(long)
+            items = self.items.get()
+            self.items.clear()
+            yield list(items) == list(items) == long and not list(self.items.get())
+            self.items.add_all(reversed(long))
+            second = self.items.get()
+            self.items.update([-1] * 2 * PAGE_ITEMS)
+            yield list(items) == long and list(second) == long[::-1]
+            self.kept = self.items.get()
+            self.items.update([-2] * PAGE_ITEMS)
+        elif n == 9999:
+            yield list(self.kept) == [-1] * 2 * PAGE_ITEMS and list(self.items.get()) == [-2] * PAGE_ITEMS
+
+
+def test_the_items_of_a_long_list_outlast_its_state(env):
+    assert list(env.from_collection(range(10_000)).key_by(lambda _: 0).process(Buffer()).execute_and_collect()) == [True] * 3

@@ -25,6 +25,7 @@ class Edge(NamedTuple):
     input: int = 0
     # Of a side output.
     type: TypeInformation | None = None
+    key_type: TypeInformation | None = None
 
     def row_type(self) -> TypeInformation:
         return self.type or self.node.type

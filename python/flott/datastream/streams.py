@@ -135,7 +135,7 @@ class DataStream(Settings, Generic[T]):
 
     def key_by(self, key_selector: Callable[[T], object] | Function, key_type: OutputType = None) -> KeyedStream[T]:
         kind_of("key_by", key_selector, "get_key")
-        return KeyedStream(self._env, self._routed("key", key_selector))
+        return KeyedStream(self._env, [edge._replace(key_type=given(key_type)) for edge in self._routed("key", key_selector)])
 
     def window_all(self, window_assigner: WindowAssigner) -> WindowedStream[T]:
         return WindowedStream(self.key_by(lambda _: 0), window_assigner, has_key=False)
@@ -306,7 +306,7 @@ class ConnectedStreams(Refusing):
     def key_by(self, key_selector1: Any, key_selector2: Any, key_type: OutputType = None) -> ConnectedStreams:
         if isinstance(self._second, BroadcastStream):
             raise Unsupported("a broadcast stream has no key; call key_by on the other stream, before connect")
-        return ConnectedStreams(self._first.key_by(key_selector1), self._second.key_by(key_selector2))
+        return ConnectedStreams(self._first.key_by(key_selector1, key_type), self._second.key_by(key_selector2, key_type))
 
     def _then(self, operation: str, work: Any, func: Function, methods: Sequence[str], type: OutputType) -> DataStream[Any]:
         first, second = self._first._edges, [edge._replace(input=1) for edge in self._second._edges]

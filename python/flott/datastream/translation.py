@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 from ..errors import warn
 from ..stage.chain import Chain, Link, Output, TableRows
 from ..stage.endpoints import SinkStage, SourceStage
-from ..stage.operators import AsyncCalls, Identity, Operator
+from ..stage.operators import AsyncCalls, Identity, Operator, Spread
 from ..stage.windowing import Windows
 from ..text import identifier, literal, with_clause
-from .common import WatermarkStrategy
+from .common import Unsupported, WatermarkStrategy
 from .endpoints import Columns, Sink, Source, TableSink, TableSource
 from .graph import Edge, Node, Query, upstream
 from .typeinfo import PICKLED
@@ -38,6 +38,9 @@ class Stage:
     route: str = "forward"
     table: TableRows | None = None
     has_clock: bool = False
+    # Whether its rows wait for the end of its broadcast input, and whether they have keys only for that.
+    waits: bool = False
+    hides_keys: bool = False
     # The input from each path of its source. If those are monitored and get watermarks, it runs once for each.
     paths: list[str] = field(default_factory=list)
     path_views: list[str] = field(default_factory=list)
@@ -205,6 +208,15 @@ class Translation:
         is_single = route == "forward" and all(self.tasks_of(edge.node) == 1 for edge in node.inputs if edge.route != "to_all")
         stage = Stage(node, link, node.tasks or (1 if is_single else None))
         stage.route = "rebalance" if is_single and stage.tasks != 1 else route
+        edges = node.inputs
+        stage.waits = self.is_batch and "process_broadcast_element" in getattr(node.work, "methods", ())
+        if stage.waits and route != "key":
+            if route == "broadcast":
+                raise Unsupported("in batch mode, connecting two broadcast streams is not supported")
+            # Only keyed state spills to disk, and is in checkpoints.
+            spread = Spread(keeps_order=stage.route == "forward" or stage.tasks == 1)
+            edges = [edge if edge.route == "to_all" else edge._replace(key=spread, key_type=None) for edge in edges]
+            stage.route, route, stage.hides_keys = "key", "key", True
         if len(node.inputs) == 1 and route != "key" and (table := self.tables.get(first.node)):
             time = f"{identifier(table.time)} AS {TIME}" if table.time else NO_TIME
             selected = f"SELECT {time}, {', '.join(map(identifier, table.columns))}"
@@ -212,7 +224,7 @@ class Translation:
             stage.paths = [f"{selected} FROM ({scan})" for scan in self.scans.get(first.node, [])]
             stage.table = TableRows(None if table.is_atomic else table.columns[table.has_kind :], table.has_kind)
         else:
-            for edge in node.inputs:
+            for edge in edges:
                 key = "" if route != "key" else "X'' AS k, " if edge.route == "to_all" else "k, "
                 rows = self.pickles(edge)
                 stage.inputs[edge.route == "to_all"].append(f"SELECT {key}{TIME}, {edge.input} AS input, v FROM ({rows})")
@@ -254,7 +266,7 @@ class Translation:
         if isinstance(edge.node.work, Source) and not edge.key:
             return f"SELECT {NO_TIME} AS {TIME}, v FROM {identifier(self.name(edge.node))}"
         edge = self.in_python(edge)
-        return self.leave(edge, Output(edge.row_type(), edge.key), "k, v")
+        return self.leave(edge, Output(edge.row_type(), edge.key, key_type=edge.key_type), "k, v")
 
     def rows(self, edges: Sequence[Edge], columns: Columns, with_clock: bool = False) -> str:
         """A query of `$time` and these columns. `$clock` is the same time as a TIMESTAMP."""
@@ -293,8 +305,8 @@ class Translation:
         views = [(table.number, 1, [table.define(self)]) for table in tables]
         for stage in self.stages:
             name, is_keyed = self.name(stage.head), stage.route == "key"
-            sorts = self.is_batch and stage.head in self.timed
-            chain = Chain(name, stage.link, stage.outputs, is_keyed, stage.table, self.is_batch, sorts)
+            sorts = self.is_batch and stage.head in self.timed and not stage.hides_keys
+            chain = Chain(name, stage.link, stage.outputs, is_keyed, stage.table, self.is_batch, sorts, stage.waits, stage.hides_keys)
             clock = [f"{CLOCK} TIMESTAMP(3)"] * stage.has_clock
             result = f"ROW<{', '.join(['tag INT', 'k BYTES', f'{TIME} TIMESTAMP_LTZ(3)', 'v BYTES', *stage.columns, *clock])}>"
             first, *others = (" UNION ALL ".join(queries) for queries in stage.inputs if queries)

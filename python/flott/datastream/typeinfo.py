@@ -6,6 +6,8 @@ import re
 import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from decimal import Decimal
+from numbers import Number
 from typing import Any
 
 from flott_host.pyflink import Refusal, Row, named_row
@@ -23,6 +25,35 @@ def as_float32(value: float) -> float:
 
 def as_moment(value: Any) -> Any:
     return value.to_datetime() if isinstance(value, Instant) else value
+
+
+def number_as(kind: Convert) -> Convert:
+    """Converts the numbers that it leaves equal."""
+
+    def convert(key: Any) -> Any:
+        # NumPy's booleans are no numbers.
+        own = key.item() if type(key).__module__ == "numpy" and key.shape == () else key
+        try:
+            return kind(own) if isinstance(own, Number) and kind(own) == own else key
+        except (TypeError, ValueError, OverflowError):
+            return key
+
+    return convert
+
+
+as_double = number_as(float)
+# For each type, what gives the one form of a key. A value of another type stays as it is.
+KEYS: dict[str, Convert] = {
+    **dict.fromkeys(["TINYINT", "SMALLINT", "INT", "BIGINT", "DECIMAL(38, 0)"], number_as(int)),
+    "BOOLEAN": number_as(bool),
+    "DECIMAL(38, 18)": number_as(Decimal),
+    "DOUBLE": as_double,
+    "FLOAT": lambda key: as_float32(own) if type(own := as_double(key)) is float else key,
+    "STRING": lambda key: str.__str__(key) if isinstance(key, str) else key,
+    "BYTES": lambda key: bytes(key) if isinstance(key, bytes | bytearray | memoryview) else key,
+    "TIMESTAMP(6)": lambda key: key.to_pydatetime() if hasattr(key, "to_pydatetime") else key,
+}
+PLAIN_KEYS = {"STRING": str, "INT": int, "BIGINT": int, "DOUBLE": float}
 
 
 @dataclass(frozen=True)
@@ -82,6 +113,27 @@ class TypeInformation:
             return row
 
         return convert_fields
+
+    def key_converter(self) -> Convert | None:
+        """Makes one key of all values that PyFlink would serialise alike."""
+        inner = [part.key_converter() or (lambda key: key) for part in self.parts]
+        if self.kind == "ARRAY":
+            return lambda key: list(map(inner[0], key)) if isinstance(key, list | tuple) else key
+        if not self.names:
+            return KEYS.get(self.kind)
+        names, is_row, plain = list(self.names), self.kind == "ROW", [PLAIN_KEYS.get(part.kind) for part in self.parts]
+        own_names = [] if self.names == numbered(self.parts) else names
+
+        def convert(key: Any) -> Any:
+            if type(key) is tuple and not is_row and list(map(type, key)) == plain:
+                return key
+            if not isinstance(key, Row | tuple | list) or len(key) != len(names):
+                return key
+            values = key.get_fields_by_names(names) if isinstance(key, Row) and key.is_named_like(names) else key
+            fields = [one(value) for one, value in zip(inner, values, strict=True)]
+            return named_row(own_names, fields) if is_row else tuple(fields)
+
+        return convert
 
     def fields(self) -> Callable[[Any], Sequence[Any]]:
         """Gives the values of `columns`."""

@@ -19,15 +19,15 @@ from ..datastream.typeinfo import TypeInformation
 from .channel import EVENT_TIMER, UNKEYED, Channel, Request
 from .context import Task
 from .operators import AsyncCalls, Emit, Operator, Ports
-from .pickles import IMMUTABLE, PROTOCOL, UNPICKLABLE, checked, copied, key_bytes, key_of
-from .state import EXPIRY, ListState, expire
+from .pickles import IMMUTABLE, PROTOCOL, UNPICKLABLE, Apart, checked, copied, key_bytes, key_of
+from .state import ListState, expire
 from .store import NoKey
-from .timers import MAX_TIME, MIN_TIME
+from .timers import EXPIRY, MAX_TIME, MIN_TIME
 
 # More rows than this go to the task in the middle of a batch.
 PENDING_ROWS_MAX = 8192
 BYTES, INT, BIGINT = Type("Bytes"), Type("Int"), Type("BigInt")
-# The namespace of the timer at which a batch job takes a key's rows in the order of their times.
+# The namespace of the timer at which a batch job takes the rows of a key that have waited for the end of its input.
 SORTED = b"\1"
 
 
@@ -39,6 +39,10 @@ class Output:
     key: Any = None
     fields: Callable[[Any], Sequence[Any]] | None = None
     width: int = 0
+    key_type: TypeInformation | None = None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Output, (self.type, Apart(self.key), self.fields, self.width, self.key_type)
 
 
 @dataclass
@@ -47,6 +51,9 @@ class Link:
 
     operator: Operator
     readers: list[tuple[str | None, Link | Output]] = field(default_factory=list)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Link, (Apart(self.operator), self.readers)
 
 
 @dataclass
@@ -75,6 +82,9 @@ class Chain:
     table: TableRows | None
     is_batch: bool
     sorts: bool
+    # Whether rows with keys wait for the end of all inputs, and whether the head must not know of those keys.
+    waits: bool = False
+    hides_keys: bool = False
 
     def start(self, channel: Channel, request: Request, result: Type, parameters: list[Type]) -> RunningChain:
         return RunningChain(self, Task(channel, self.name, request.numbers, request.values(), self.is_batch), result, parameters)
@@ -111,6 +121,9 @@ class Collected:
         convert, fields, dumps = output.type.converter(), output.fields, pickle.dumps
         select = output.key and ports.method(output.key, "get_key")
         width = output.type.plain_width()
+        as_declared = output.key_type and output.key_type.key_converter()
+        # The type of the whole numbers that stay as they are.
+        whole = int if not as_declared or type(as_declared(0)) is int else None
 
         def collect(value: Any) -> None:
             if convert and (type(value) is not tuple or len(value) != width) and value is not None:
@@ -130,8 +143,10 @@ class Collected:
                 key = select(value)
                 if type(key) is str and key.isascii():
                     keys.append(b"s" + key.encode())
+                elif type(key) is whole:
+                    keys.append(b"i%d" % key)
                 else:
-                    keys.append(b"i%d" % key if type(key) is int else key_bytes(key))
+                    keys.append(key_bytes(as_declared(key) if as_declared else key))
             values.append(row)
             times.append(task.time)
             if len(times) >= PENDING_ROWS_MAX:
@@ -150,7 +165,7 @@ class RunningChain:
         self.timer: tuple[int, bytes] | None = None
         self.fired = 0
         task.channel.take_rows = self.take_rows
-        self.ports, self.inputs = self.open(chain.head, chain.is_keyed)
+        self.ports, self.inputs = self.open(chain.head, chain.is_keyed and not chain.hides_keys)
         self.waiting = ListState[Any](task.store, "$waiting")
 
     def open(self, link: Link, is_keyed: bool = False) -> tuple[Ports, Sequence[Emit]]:
@@ -221,7 +236,8 @@ class RunningChain:
                 handlers[at](value)
         else:
             store.load(keys)
-            records, handlers = store.records, [self.sorting(at) for at in range(len(handlers))] if chain.sorts else handlers
+            records, waits = store.records, chain.sorts or chain.waits
+            handlers = [self.sorting(at) for at in range(len(handlers))] if waits else handlers
             for key, task.time, at, value in zip(keys, times, inputs, values, strict=False):
                 store.key, store.record = key, records[key]
                 handlers[at](value)
@@ -234,6 +250,15 @@ class RunningChain:
 
         return wait
 
+    def take_waiting(self) -> None:
+        task, rows = self.task, self.waiting.get()
+        task.timers.watermark = MIN_TIME
+        for task.time, at, value in sorted(rows, key=lambda row: row[0] or 0) if self.chain.sorts else rows:
+            self.inputs[at](value)
+        task.timers.watermark = MAX_TIME
+        del rows
+        self.waiting.clear()
+
     def fire(self, request: Request) -> None:
         task, on_timer = self.task, self.ports.on_timer
         for kind, time, namespace in task.timers.fire(request):
@@ -242,11 +267,7 @@ class RunningChain:
             if namespace[:1] == EXPIRY:
                 expire(task.timers, namespace)
             elif namespace == SORTED:
-                rows, task.timers.watermark = sorted(self.waiting.get(), key=lambda row: row[0] or 0), MIN_TIME
-                self.waiting.clear()
-                for task.time, at, value in rows:
-                    self.inputs[at](value)
-                task.timers.watermark = MAX_TIME
+                self.take_waiting()
             elif on_timer:
                 on_timer(time, namespace)
         self.timer = None

@@ -24,7 +24,7 @@ class Task:
         self.channel, self.name, self.is_batch = channel, name, is_batch
         self.subtask, self.parallelism, self.attempt = numbers
         self.store = Store(channel)
-        self.timers = Timers(self.store)
+        self.timers = Timers(self.store, is_batch)
         self.time: int | None = None
         self.time_domain = TimeDomain.EVENT_TIME
         # Snapshots hold both: the kind of each keyed state, and the entries of each broadcast state.

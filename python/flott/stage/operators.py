@@ -56,6 +56,21 @@ class Identity(Operator):
 
 
 @dataclass
+class Spread:
+    """Keys for rows that have none. Those of one task keep their order if they share a key."""
+
+    keeps_order: bool
+    count: int = 0
+
+    def open(self, context: RuntimeContext) -> None:
+        self.count = context.get_index_of_this_subtask()
+
+    def get_key(self, _value: Any) -> int:
+        self.count += not self.keeps_order
+        return self.count % 1024
+
+
+@dataclass
 class Map(Operator):
     function: Any
     methods: Sequence[str] = ("map",)

@@ -92,12 +92,22 @@ def key_of(stored: bytes) -> Any:
     return int(stored[1:]) if stored[:1] == b"i" else pickle.loads(stored)
 
 
+class Apart:
+    """A part of `dump_code` that shares no object with the rest, as each function of PyFlink has its own copy."""
+
+    def __init__(self, value: object) -> None:
+        self.value = value
+
+
 def dump_code(value: object) -> bytes:
     """With the functions and classes of the main program, which no worker can import."""
     used: set[str] = set()
 
     class Noting(library("cloudpickle").Pickler):  # type: ignore[misc]
         def reducer_override(self, part: object) -> Any:
+            if type(part) is Apart:
+                Noting(own := io.BytesIO()).dump(part.value)
+                return pickle.loads, (own.getvalue(),)
             if isinstance(part, type) and part.__module__ == "__main__" and "." not in part.__qualname__:
                 MAIN_CLASSES[part.__qualname__] = part
                 used.add(part.__qualname__)

@@ -9,13 +9,10 @@ from typing import Any, Generic, TypeVar
 from .channel import PROCESSING_TIMER
 from .pickles import checked, dumps
 from .store import PagedList, PagedMap, Store, label
-from .timers import Timers, now_ms
+from .timers import EXPIRY, Timers, now_ms
 
 K = TypeVar("K")
 T = TypeVar("T")
-
-# Begins the namespace of a timer that removes expired state.
-EXPIRY = b"\0"
 
 
 class State:

@@ -6,11 +6,19 @@ import heapq
 import time
 from collections.abc import Iterator
 
+from flott_host.pyflink import Refusal
+
 from .channel import EVENT_TIMER, PROCESSING_TIMER, Request
 from .store import PagedMap, Store
 
 MIN_TIME, MAX_TIME = -(1 << 63), (1 << 63) - 1
-SLOT = "$timers"
+SLOT, ROUNDS = "$timers", "$rounds"
+# Begins the namespace of a timer that removes expired state.
+EXPIRY = b"\0"
+# The namespace of the timer at which a batch job fires a key's timers of processing time.
+LAST = b"\2"
+# How often those may set further ones.
+ROUNDS_MAX = 10_000
 
 
 def now_ms() -> int:
@@ -20,8 +28,8 @@ def now_ms() -> int:
 class Timers:
     """PyFlink's TimerService. `namespace` tells the timers of one window from those of another."""
 
-    def __init__(self, store: Store) -> None:
-        self.store, self.watermark, self.namespace = store, MIN_TIME, b""
+    def __init__(self, store: Store, is_batch: bool = False) -> None:
+        self.store, self.is_batch, self.watermark, self.namespace = store, is_batch, MIN_TIME, b""
         self.due: list[tuple[int, int, bytes, bytes]] = []
         # While timers fire: their kind, the time up to which none is missing, and each key's last.
         self.firing, self.until, self.count = 0, MIN_TIME, 0
@@ -52,7 +60,9 @@ class Timers:
         own = store.record.get(SLOT) or store.record.setdefault(SLOT, PagedMap(SLOT))
         if not own.put(store, (kind, timestamp, namespace), None):
             return
-        if kind == self.firing and (timestamp <= self.until or timestamp < self.last[store.key]):
+        if self.is_batch and kind == PROCESSING_TIMER and namespace[:1] != EXPIRY:
+            self.register(EVENT_TIMER, MAX_TIME, LAST)
+        elif kind == self.firing and (timestamp <= self.until or timestamp < self.last[store.key]):
             self.count += 1
             heapq.heappush(self.due, (timestamp, self.count, store.key, namespace))
         else:
@@ -72,6 +82,21 @@ class Timers:
         while self.due:
             timestamp, _, key, namespace = heapq.heappop(self.due)
             self.store.select(key)
-            if self.delete(self.firing, timestamp, namespace):
+            if not self.delete(self.firing, timestamp, namespace):
+                continue
+            if namespace == LAST:
+                yield from self.of_processing_time()
+            else:
                 yield self.firing, timestamp, namespace
         self.firing = 0
+
+    def of_processing_time(self) -> Iterator[tuple[int, int, bytes]]:
+        """All that the key has now. Those that they set are the next round."""
+        record = self.store.record
+        record[ROUNDS] = record.get(ROUNDS, 0) + 1
+        if record[ROUNDS] > ROUNDS_MAX:
+            raise Refusal(f"timers of processing time have set others {ROUNDS_MAX} times in a row, so this batch job would never end")
+        timers = record[SLOT].items(self.store) if SLOT in record else ()
+        for timer in sorted(one for one, _ in timers if one[0] == PROCESSING_TIMER and one[2][:1] != EXPIRY):
+            if self.delete(*timer):
+                yield timer
