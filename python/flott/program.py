@@ -30,6 +30,7 @@ T = TypeVar("T")
 JobStatus = Enum("JobStatus", "INITIALIZING CREATED RUNNING FAILING FAILED CANCELLING CANCELED FINISHED RESTARTING SUSPENDED RECONCILING")
 # The Table API's functions, by the names that its SQL has for them.
 FUNCTIONS: dict[str, Any] = {}
+MODE = "execution.runtime-mode"
 FUNCTION_NAME = r"`(python\$\w+)`"
 
 
@@ -121,6 +122,8 @@ class Program:
         self.sent: dict[str, str] = {}
         self.functions: set[str] = set()
         self.harness = Program.harness
+        # Whether all sources of the last job end.
+        self.is_bounded = False
 
     def set(self, key: str, value: object) -> None:
         self.settings.set_string(key, value)
@@ -129,7 +132,10 @@ class Program:
         return self.settings.get_string(key, inherited().get(key, ""))
 
     def is_batch(self) -> bool:
-        return self.get("execution.runtime-mode").upper() == "BATCH" and not self.harness
+        return (self.get(MODE).upper() == "BATCH" or self.is_automatic() and self.is_bounded) and not self.harness
+
+    def is_automatic(self) -> bool:
+        return self.get(MODE).upper() == "AUTOMATIC"
 
     def add_file(self, path: str) -> None:
         path = os.path.abspath(str(path).removeprefix("file://"))
@@ -168,6 +174,9 @@ class Program:
         named += [path for path in inherited().get("python.files", "").split(",") if Path(path).exists() and Path(path).name]
         wanted["python.files"] = ",".join(dict.fromkeys([*self.shipment.paths(self.get("python.requirements")), *named, *self.files]))
         wanted.pop("python.requirements", None)
+        if self.is_automatic():
+            # SQL has no such mode.
+            wanted[MODE] = "BATCH" if self.is_batch() else "STREAMING"
         wanted |= self.harness.settings() if self.harness else {}
         if changes := [f"SET {literal(key)} = {literal(value)}" for key, value in wanted.items() if self.sent.get(key) != value]:
             self.connection.sql(";\n".join(changes))

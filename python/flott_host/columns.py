@@ -143,7 +143,8 @@ def ticks(ty: Type) -> Convert:
     zone = ty.tz() if ty.kind == "TimestampLtz" else None
 
     def convert(value: Any) -> int:
-        moment: datetime = expect(value, datetime)
+        # A stream has Instants.
+        moment: datetime = value.to_datetime() if zone and hasattr(value, "to_epoch_milli") else expect(value, datetime)
         moment = moment.replace(tzinfo=(moment.tzinfo or zone) if zone else timezone.utc)
         exact: int = (moment - EPOCH) // MICROSECOND * unit // 1_000_000
         return int(exact - exact % step)

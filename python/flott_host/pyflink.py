@@ -356,6 +356,11 @@ class MapView(dict):  # type: ignore[type-arg]
     def remove(self, key: Any) -> None:
         self.pop(key, None)
 
+    __delitem__ = remove
+
+    def __missing__(self, _key: Any) -> None:
+        return None
+
     def is_empty(self) -> bool:
         return not self
 

@@ -18,7 +18,7 @@ from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS
 from flott.tableapi import EnvironmentSettings, StreamTableEnvironment, TableEnvironment, col, lit
-from flott_host.pyflink import DataTypes, MapView, Row, RowKind
+from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
 
@@ -312,3 +312,104 @@ class Buffer(ds.KeyedProcessFunction):
 
 def test_the_items_of_a_long_list_outlast_its_state(env):
     assert list(env.from_collection(range(10_000)).key_by(lambda _: 0).process(Buffer()).execute_and_collect()) == [True] * 3
+
+
+NAMED = Types.ROW_NAMED(["x"], [Types.FLOAT()])
+SIDE = ds.OutputTag("side", NAMED)
+
+
+class Split(ds.ProcessFunction):
+    def process_element(self, value, ctx):
+        yield SIDE, Row(value)
+        yield Row(value)
+
+
+def test_a_declared_type_is_applied_where_pyflink_serialises(env):
+    numbers = env.from_collection([0.1]).map(abs)
+    shared, strategy = numbers.map(Row, NAMED), ds.WatermarkStrategy.no_watermarks().with_timestamp_assigner(lambda *_: 0)
+    split = numbers.process(Split(), NAMED)
+    found = collected(
+        side=numbers.process(Split()).get_side_output(SIDE).map(repr),
+        main=split.map(repr),
+        beside=split.get_side_output(SIDE).map(repr),
+        in_a_map=numbers.map(lambda x: {0: Row(x)}, Types.MAP(Types.INT(), NAMED)).rebalance().map(lambda rows: repr(rows[0])),
+        first=shared.map(repr),
+        second=shared.map(repr),
+        timed=numbers.map(Row, NAMED).assign_timestamps_and_watermarks(strategy).map(repr),
+        chained=numbers.map(lambda x: {"y": x}, NAMED).map(repr),
+    )
+    assert found == dict.fromkeys(found, ["Row(x=0.10000000149011612)"]) | {"chained": ["{'y': 0.1}"]}
+
+
+def test_a_stream_has_instants(env):
+    tables, at = StreamTableEnvironment.create(env), Instant.of_epoch_milli(1500)
+    type = Types.ROW_NAMED(["t", "all", "named"], [one := Types.INSTANT(), Types.LIST(one), Types.MAP(Types.STRING(), Types.ROW([one]))])
+    rows = [Row(at, [at, None], {"k": Row(at)}), Row(None, None, None)]
+    once = tables.to_data_stream(tables.from_data_stream(env.from_collection(rows, type)))
+    assert list(tables.to_data_stream(tables.from_data_stream(once)).execute_and_collect()) == rows
+
+
+class Most(AggregateFunction):
+    def create_accumulator(self):
+        return MapView()
+
+    def accumulate(self, counts, value):
+        del counts["absent"]
+        counts[value] = (counts[value] or 0) + 1
+
+    def get_value(self, counts):
+        return max(counts.values())
+
+
+def test_a_map_view_has_none_for_a_missing_key(env):
+    table = StreamTableEnvironment.create(env).from_elements("aab", ["v"])
+    assert rows_of(table.select(udaf(Most(), result_type=DataTypes.INT())(col("v"))))[-1] == (2,)
+
+
+def test_elements_are_matched_by_name(batch):
+    both = DataTypes.ROW([DataTypes.FIELD("a", DataTypes.STRING()), DataTypes.FIELD("b", DataTypes.STRING())])
+    cases = [
+        ([Row(b="B", a="A")], both, [{"a": "A", "b": "B"}]),
+        ([Row(b="B", c="C", a="A"), ("A", "B"), {"b": "B"}], both, [{"a": "A", "b": "B"}] * 2 + [{"a": None, "b": "B"}]),
+        ([{"b": 1, "a": "x"}], ["b", "a"], [{"a": "x", "b": 1}]),
+        ([{"b": 1}, {"a": "x", "b": 2}], None, [{"a": None, "b": 1}, {"a": "x", "b": 2}]),
+        ([Row(b=1, a=2), Row(a=3, b=4)], None, [{"a": 2, "b": 1}, {"a": 3, "b": 4}]),
+        ([Row(b=1, a="x")], ["a", "b"], [{"a": "x", "b": 1}]),
+        ([(Row(b=1, a="x"),), (Row(a="y", b=2),)], ["r"], [{"r": {"a": "x", "b": 1}}, {"r": {"a": "y", "b": 2}}]),
+        ([(1, 2, 3)], ["a"], [{"a": 1, "_2": 2, "_3": 3}]),
+    ]
+    found = [[row.as_dict(True) for row in batch.from_elements(rows, schema).execute().collect()] for rows, schema, _ in cases]
+    assert found == [wanted for *_, wanted in cases]
+
+
+def test_plus_joins_strings(batch):
+    table, s, i = batch.from_elements([("a", 1), ("b", 2)], ["s", "i"]), col("s"), col("i")
+    sums = table.order_by(i.desc).filter(s + s != lit("a") + s).select(s + "x", "x" + s, s + i + i, s + (i + i), i + i, lit("1 + ") + s)
+    assert rows_of(sums) == [("bx", "xb", "b22", "b4", 4, "1 + b")]
+    assert sorted(rows_of(table.group_by(s + s).select(s + s, i.sum + 1))) == [("aa", 2), ("bb", 3)]
+    assert letters(table.order_by((s + s).desc).select(s)) == "ba"
+    with pytest.raises(flott.Error, match="'\\+' cannot be applied to \\(BOOLEAN"):
+        table.select(s + s, (i > 0) + i)
+
+
+class Endless(ds.Source):
+    def read(self, position):
+        return [(("a", 1), 1), (("a", 2), 2)][position or 0 :]
+
+
+def test_the_automatic_mode_is_batch_if_all_sources_end(env, tmp_path):
+    env.set_runtime_mode(ds.RuntimeExecutionMode.AUTOMATIC)
+    sources = env.from_collection([("a", 1), ("a", 2)]), env.from_source(Endless())
+    bounded, endless = (rows.key_by(lambda row: row[0]).sum(1) for rows in sources)
+    assert list(bounded.execute_and_collect()) == [("a", 3)]
+    assert endless.execute_and_collect(limit=2) == [("a", 1), ("a", 3)]
+    (tmp_path / "in").write_text("a\na\n")
+    assert list(env.read_text_file(str(tmp_path / "in")).key_by(len).sum().execute_and_collect()) == ["aa"]
+    with pytest.raises(NotImplementedError, match="AUTOMATIC"):
+        StreamTableEnvironment.create(env)
+
+
+def test_times_are_printed_as_in_java():
+    type = Types.TUPLE([Types.SQL_TIMESTAMP(), Types.SQL_TIMESTAMP(), Types.SQL_TIME()])
+    times = datetime(2020, 1, 1), datetime(2020, 1, 1, 1, 2, 10, 120_456), clock(1, 2, 3, 4000)
+    assert type.printed(times) == "(2020-01-01 00:00:00.0,2020-01-01 01:02:10.12,01:02:03)"

@@ -84,6 +84,7 @@ class TableSource(Refusing):
     options: list[dict[str, str]]
     # The metadata that has the timestamp of each row.
     time_key: str | None = None
+    is_bounded: bool = False
 
 
 @dataclass

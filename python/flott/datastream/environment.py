@@ -186,6 +186,8 @@ class StreamExecutionEnvironment(Refusing):
     def _translate(self, ends: Sequence[Node] = (), read: Callable[[Translation], str] = lambda _: "") -> tuple[list[str], str]:
         """Defines the stages before `ends` and before all tables. Returns the inserts of the sinks, and what `read` gives."""
         nodes = [*ends, *(edge.node for table in self._tables for edge in table.edges)]
+        sources = [node.work for node in upstream(nodes) if not node.inputs]
+        self._program.is_bounded = bool(sources) and all(getattr(source, "is_bounded", False) for source in sources)
         translation = Translation(nodes, self._program.is_batch(), self._program.store_stage)
         query = read(translation)
         if nodes:

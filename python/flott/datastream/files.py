@@ -65,7 +65,8 @@ class FileSource(Refusing):
         return self
 
     def build(self) -> TableSource:
-        return Files(self._format.type(), [{**self._options, "path": str(path)} for path in self._paths])
+        options = [{**self._options, "path": str(path)} for path in self._paths]
+        return Files(self._format.type(), options, is_bounded="source.monitor-interval" not in self._options)
 
 
 class RollingPolicy:

@@ -105,10 +105,16 @@ class KafkaSource(Client):
         return self
 
     def set_bounded(self, stopping_offsets_initializer: KafkaOffsetsInitializer) -> KafkaSource:
-        self._options |= stopping_offsets_initializer.options("bounded")
+        self.set_unbounded(stopping_offsets_initializer)._is_bounded = True
         return self
 
-    set_unbounded, set_client_id_prefix = set_bounded, ignored
+    def set_unbounded(self, stopping_offsets_initializer: KafkaOffsetsInitializer) -> KafkaSource:
+        """It stops too, but the mode AUTOMATIC takes it for endless."""
+        self._options |= stopping_offsets_initializer.options("bounded")
+        self._is_bounded = False
+        return self
+
+    _is_bounded, set_client_id_prefix = False, ignored
 
     def set_value_only_deserializer(self, deserialization_schema: Format) -> KafkaSource:
         self._format = deserialization_schema
@@ -117,7 +123,7 @@ class KafkaSource(Client):
     def build(self) -> TableSource:
         reset = {"properties.auto.offset.reset": self._start.reset.name.lower()} if self._start.reset else {}
         options = {**self._options, **reset, **self._start.options("startup"), **self._format.options()}
-        return TableSource(self._format.type(), [options], "timestamp")
+        return TableSource(self._format.type(), [options], "timestamp", self._is_bounded)
 
 
 class FlinkKafkaConsumer(KafkaSource):

@@ -194,10 +194,11 @@ class Translation:
         return node.tasks in (None, before.stage.tasks) and (before.watermarks is None or node.work.keeps_rows)
 
     def add_operator(self, node: Node) -> None:
-        link, first = Link(node.work), node.inputs[0]
+        link, first = Link(node.work, makes_watermarks=bool(node.watermarks)), node.inputs[0]
         if self.is_chained(node):
             before = self.places[first.node]
             before.link.readers.append((first.tag, link))
+            before.link.types[first.tag] = first.row_type()
             self.places[node] = Place(before.stage, link, node.watermarks or before.watermarks, node.marker or before.marker)
             return
         routes = {edge.route for edge in node.inputs} - {"to_all"}

@@ -6,6 +6,7 @@ import re
 import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from datetime import datetime, time
 from decimal import Decimal
 from numbers import Number
 from typing import Any
@@ -92,6 +93,8 @@ class TypeInformation:
         inner = [(at, convert) for at, part in enumerate(self.parts) if (convert := part.converter(for_table))]
         if self.kind == "ARRAY" and inner:
             return lambda items: [None if item is None else inner[0][1](item) for item in items]
+        if self.kind == "MAP" and (of_values := dict(inner).get(1)):
+            return lambda entries: {key: None if value is None else of_values(value) for key, value in entries.items()}
         if not self.names:
             return as_float32 if self.kind == "FLOAT" else as_moment if for_table and self.kind.startswith("TIMESTAMP_LTZ") else None
         names, is_row = list(self.names), self.kind == "ROW"
@@ -155,6 +158,10 @@ class TypeInformation:
             return float_text(float(value), self.kind == "FLOAT")
         if isinstance(value, Instant):
             return value.to_datetime().isoformat(timespec="milliseconds" if value.nanos else "seconds").replace("+00:00", "Z")
+        if self.kind == "TIMESTAMP(6)" and isinstance(value, datetime):
+            return f"{value.replace(tzinfo=None).isoformat(' ', 'seconds')}.{f'{value.microsecond // 1000:03}'.rstrip('0') or 0}"
+        if self.kind == "TIME(3)" and isinstance(value, time):
+            return f"{value:%H:%M:%S}"
         return str(value).lower() if self.kind == "BOOLEAN" else str(value)
 
     def printed(self, value: Any) -> str:

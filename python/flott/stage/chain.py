@@ -6,16 +6,17 @@ import pickle
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from datetime import timedelta
 from itertools import accumulate, repeat
 from operator import itemgetter, length_hint
 from typing import Any
 
-from flott_host.columns import Type, read, read_batch, write
+from flott_host.columns import EPOCH, Type, read, read_batch, write
 from flott_host.pyflink import RowKind, named_row
 from flott_host.wire import Reader, Writer
 
-from ..datastream.common import TimeDomain
-from ..datastream.typeinfo import TypeInformation
+from ..datastream.common import Instant, TimeDomain
+from ..datastream.typeinfo import Convert, TypeInformation
 from .channel import EVENT_TIMER, UNKEYED, Channel, Request
 from .context import Task
 from .operators import AsyncCalls, Emit, Operator, Ports
@@ -51,9 +52,36 @@ class Link:
 
     operator: Operator
     readers: list[tuple[str | None, Link | Output]] = field(default_factory=list)
+    # The declared type of each output that an operator of this stage reads.
+    types: dict[str | None, TypeInformation] = field(default_factory=dict)
+    makes_watermarks: bool = False
+
+    def converter(self, tag: str | None) -> Convert | None:
+        """PyFlink hands a value to a sole reader as it is, and otherwise serialises it."""
+        is_serialised = tag is not None or len(self.readers) > 1 or self.makes_watermarks
+        return self.types[tag].converter() if is_serialised and tag in self.types else None
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Link, (Apart(self.operator), self.readers)
+        return Link, (Apart(self.operator), self.readers, self.types, self.makes_watermarks)
+
+
+def has_moments(ty: Type) -> bool:
+    return ty.kind == "TimestampLtz" or any(map(has_moments, ty.children))
+
+
+def with_instants(ty: Type, values: list[Any]) -> list[Any]:
+    """A TIMESTAMP_LTZ is a datetime to a function of SQL, but an Instant in a stream."""
+
+    def convert(value: Any) -> Any:
+        if ty.kind == "Row":
+            return named_row(ty.names, [with_instants(child, [one])[0] for child, one in zip(ty.children, value, strict=True)])
+        if ty.kind == "Map":
+            return dict(zip(*map(with_instants, ty.children, [list(value), list(value.values())]), strict=True))
+        if ty.kind == "Array":
+            return with_instants(ty.children[0], value)
+        return Instant((value - EPOCH) // timedelta(seconds=1), value.microsecond * 1000)
+
+    return [None if value is None else convert(value) for value in values] if has_moments(ty) else values
 
 
 @dataclass
@@ -63,7 +91,8 @@ class TableRows:
     names: list[str] | None
     has_kind: bool = False
 
-    def decode(self, columns: list[list[Any]]) -> list[Any]:
+    def decode(self, types: list[Type], reader: Reader) -> list[Any]:
+        columns = [with_instants(ty, column) for ty, column in zip(types, read_batch(types, reader), strict=True)]
         if self.names is None:
             return columns[0]
         rows = list(map(named_row, repeat(self.names), map(list, zip(*columns[self.has_kind :], strict=True))))
@@ -169,15 +198,16 @@ class RunningChain:
         self.waiting = ListState[Any](task.store, "$waiting")
 
     def open(self, link: Link, is_keyed: bool = False) -> tuple[Ports, Sequence[Emit]]:
-        def opened(reader: Link | Output) -> Emit:
+        def opened(reader: Link | Output, convert: Convert | None) -> Emit:
             if isinstance(reader, Link):
-                return self.open(reader)[1][0]
+                emit = self.open(reader)[1][0]
+                return (lambda value: emit(None if value is None else convert(value))) if convert else emit
             return next(one for one in self.collected if one.output is reader).collector(Ports(self.task, False, print, {}, self.opened))
 
         may_emit_state = is_keyed or len(getattr(link.operator, "methods", ())) > 1
 
         def all_of(tag: str | None) -> Emit:
-            readers = [(opened(reader), isinstance(reader, Link)) for own, reader in link.readers if own == tag]
+            readers = [(opened(reader, link.converter(tag)), isinstance(reader, Link)) for own, reader in link.readers if own == tag]
             # An operator may change the value, which other readers and the state of this one still have.
             if len(readers) == 1 and not (link is self.chain.head and readers[0][1] and may_emit_state):
                 return readers[0][0]
@@ -224,7 +254,7 @@ class RunningChain:
         task.timers.watermark, self.timer = request.numbers[0], None
         keys, times = read(BYTES, reader) if chain.is_keyed else [], read(BIGINT, reader)
         inputs: Iterable[int] = repeat(0) if chain.table else read(INT, reader)
-        self.values = chain.table.decode(read_batch(self.parameters[1:], reader)) if chain.table else read(BYTES, reader)
+        self.values = chain.table.decode(self.parameters[1:], reader) if chain.table else read(BYTES, reader)
         self.rest, handlers = iter(self.values), self.inputs
         values = self.rest if chain.table else map(pickle.loads, self.rest)
         if isinstance(chain.head.operator, AsyncCalls):

@@ -35,13 +35,35 @@ TYPES: list[tuple[Any, str]] = [
 ]
 
 
+def aligned(row: Any, names: Sequence[str]) -> Any:
+    """A dict, or a Row with these names, as a tuple in their order."""
+    if isinstance(row, Mapping):
+        return tuple(map(row.get, names))
+    if not isinstance(row, Row) or set(row._fields).isdisjoint(names):
+        return row
+    if missing := [name for name in names if name not in row._fields]:
+        raise ValueError(f"{row!r:.200} has no field '{missing[0]}'")
+    return tuple(row.get_fields_by_names(names))
+
+
+def names_of(rows: Sequence[Any], given: Sequence[str]) -> Sequence[str]:
+    """As in PyFlink, the rows' own names come before the given ones."""
+    if isinstance(rows[0], Mapping):
+        return list(dict.fromkeys(name for row in rows for name in sorted(row)))
+    own: Sequence[str] = getattr(rows[0], "_fields", ())
+    # Other names for a Row rename its fields, where PyFlink loses its values.
+    if own and (not given or set(given) & set(own) or not isinstance(rows[0], Row)):
+        return own
+    return [*given, *(f"_{at + 1}" for at in range(len(given), len(rows[0])))]
+
+
 def inferred(values: Sequence[Any], names: Sequence[str] = ()) -> TypeInformation:
     """The one type of some values."""
     values = [value for value in values if value is not None]
     first = values[0] if values else ""
     if isinstance(first, Row | tuple):
-        names = names or getattr(first, "_fields", ()) or [f"_{at + 1}" for at in range(len(first))]
-        return Types.ROW_NAMED(names, [inferred(column) for column in zip(*values, strict=True)])
+        names = names or names_of(values, ())
+        return Types.ROW_NAMED(names, [inferred(column) for column in zip(*(aligned(value, names) for value in values), strict=True)])
     if isinstance(first, list):
         return Types.LIST(inferred([item for value in values for item in value]))
     if isinstance(first, Mapping):

@@ -16,7 +16,7 @@ from ..datastream.streams import DataStream
 from ..datastream.translation import TableOfStream
 from ..datastream.typeinfo import TypeInformation, Types, fields_of, of_columns
 from ..errors import Error
-from ..program import JobExecutionResult, Program
+from ..program import MODE, JobExecutionResult, Program
 from ..text import TOKENS, identifier, is_ordered, literal, with_clause
 from . import conversions, ordering
 from .results import TableResult
@@ -26,7 +26,6 @@ from .table import StatementSet, Table
 ExplainDetail = Enum("ExplainDetail", "ESTIMATED_COST CHANGELOG_MODE JSON_EXECUTION_PLAN PLAN_ADVICE")
 Mode = Enum("Mode", "INSERT_ONLY UPSERT ALL")
 SqlDialect = Enum("SqlDialect", "DEFAULT HIVE")
-MODE = "execution.runtime-mode"
 STARTS_JOB = r"(?is)\s*(insert|execute|replace\s+table|create\s+(or\s+replace\s+)?table\b.*\bas\s*\(?\s*(select|with))\b"
 IS_QUERY = r"(?i)[\s(]*(select|with|values|table)\b"
 
@@ -221,7 +220,7 @@ class TableEnvironment(Refusing):
 
     def from_path(self, path: str) -> Table:
         table, ordered = Table(self, f"SELECT * FROM {self._path(path)}"), self._ordered_view(self._path(path))
-        return table._in(ordered and ordered._order)
+        return table._in(ordered._order if ordered else None)
 
     def scan(self, *table_path: str) -> Table:
         return self.from_path(".".join(table_path))
@@ -300,14 +299,15 @@ class TableEnvironment(Refusing):
 
     def from_elements(self, elements: Iterable[Any], schema: Any = None, verify_schema: bool = True) -> Table:
         rows = list(elements)
-        if rows and isinstance(rows[0], dict):
-            names = [name for name, _ in fields_of(schema)] if isinstance(schema, str) else sorted(rows[0])
-            rows = [Row(**{name: row.get(name) for name in names}) for row in rows]
-        rows = [row if isinstance(row, Row | tuple) else tuple(row) if isinstance(row, list) else (row,) for row in rows]
+        rows = [row if isinstance(row, Row | tuple | dict) else tuple(row) if isinstance(row, list) else (row,) for row in rows]
         if isinstance(schema, str):
-            type = of_columns(fields_of(schema) if schema.upper().startswith("ROW") else [("value", schema)])
+            is_row = schema.upper().startswith("ROW")
+            type = of_columns(fields_of(schema) if is_row else [("value", schema)])
+            rows = [(row,) if isinstance(row, dict) and not is_row else conversions.aligned(row, type.names) for row in rows]
         else:
-            type = conversions.inferred(rows, schema or ())
+            names = conversions.names_of(rows, schema or ()) if rows else ()
+            rows = [conversions.aligned(row, names) for row in rows]
+            type = conversions.inferred(rows, names)
         query = conversions.values_query(rows, type)
         return Table(self, query) if query else self._from_stream(self._streams.from_collection(rows, type), ())
 
@@ -348,6 +348,8 @@ class StreamTableEnvironment(TableEnvironment):
             stream_execution_environment, environment_settings = None, stream_execution_environment
         streams, settings = stream_execution_environment or StreamExecutionEnvironment(), environment_settings or Configuration()
         streams.configure(settings if isinstance(settings, Configuration) else settings._configuration)
+        if streams._program.is_automatic():
+            raise Unsupported("as in PyFlink, the mode AUTOMATIC is not supported for tables; choose BATCH or STREAMING")
         return StreamTableEnvironment(streams)
 
     def from_data_stream(self, data_stream: DataStream[Any], *fields_or_schema: Any) -> Table:

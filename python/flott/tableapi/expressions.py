@@ -22,6 +22,8 @@ JsonExistsOnError = Enum("JsonExistsOnError", "TRUE FALSE UNKNOWN ERROR")
 JsonValueOnEmptyOrError = Enum("JsonValueOnEmptyOrError", "NULL ERROR DEFAULT")
 # Stands between the alias of a window and its property, until `select` knows the window. No text of a user has it.
 OF_WINDOW = "\0"
+# It adds numbers or joins strings, which only a table can tell. The comment sets it apart from a plus of `call_sql`.
+PLUS = "+/**/"
 
 # Methods and properties that are the function of SQL with their name, or with the name after the colon.
 PROPERTIES = """exp log10 log2 ln cosh sinh sin cos tan cot asin acos atan tanh degrees radians sqrt abs sign bin hex unhex char_length
@@ -69,6 +71,11 @@ def infix(form: str) -> Any:
     return lambda *operands: formed(form, *operands)
 
 
+def plus(*operands: object) -> Expression:
+    has_text = any(isinstance(one._value if isinstance(one, Expression) else one, str) and text_of(one)[0] == "'" for one in operands)
+    return formed(f"({{}} {'||' if has_text else PLUS} {{}})", *operands)
+
+
 def suffix(form: str) -> Any:
     return property(infix(form))
 
@@ -92,8 +99,14 @@ class Expression(Refusing):
     def __bool__(self) -> bool:
         raise TypeError("an expression has no truth value; write & for and, | for or, and ~ for not, with parentheses")
 
-    __add__, __sub__, __mul__, __truediv__ = (infix(f"({{}} {sign} {{}})") for sign in "+-*/")
-    __radd__, __rsub__, __rmul__, __rtruediv__ = (infix(f"({{1}} {sign} {{0}})") for sign in "+-*/")
+    def __add__(self, other: object) -> Expression:
+        return plus(self, other)
+
+    def __radd__(self, other: object) -> Expression:
+        return plus(other, self)
+
+    __sub__, __mul__, __truediv__ = (infix(f"({{}} {sign} {{}})") for sign in "-*/")
+    __rsub__, __rmul__, __rtruediv__ = (infix(f"({{1}} {sign} {{0}})") for sign in "-*/")
     __eq__, __ne__, __lt__, __le__, __gt__, __ge__ = (infix(f"({{}} {sign} {{}})") for sign in "= <> < <= > >=".split())
     __and__ = __rand__ = infix("({} AND {})")
     __or__ = __ror__ = infix("({} OR {})")

@@ -36,7 +36,7 @@ LOST = Order("", ())
 
 
 def refusal() -> Unsupported:
-    return Unsupported("a limit or an offset is not supported here, since the order of the rows is lost; sort them again directly before it")
+    return Unsupported("a limit or an offset is not supported here, since the order of the rows is lost; sort them again just before it")
 
 
 def hidden(at: int) -> str:

@@ -12,9 +12,9 @@ from flott_host.pyflink import Declaration
 from ..datastream.common import Refusing, Unsupported
 from ..datastream.typeinfo import fields_of
 from ..errors import Error
-from ..text import identifier
+from ..text import TOKENS, identifier
 from . import ordering
-from .expressions import OF_WINDOW, Expression, OfRow, Several, call, col, lit, text_of
+from .expressions import OF_WINDOW, PLUS, Expression, OfRow, Several, call, col, lit, text_of
 from .ordering import LOST, Order
 from .results import TableResult
 from .schema import ResolvedSchema, Schema, TableDescriptor
@@ -46,6 +46,10 @@ def select_list(fields: Sequence[object], windows: Windows = (), is_grouped: boo
         sql = re.sub(f"{OF_WINDOW}([^{OF_WINDOW}]*){OF_WINDOW}([A-Z]+)", of_window, one._sql)
         items.append(sql if sql == "*" else f"{sql} AS {identifier(name)}")
     return ", ".join(items)
+
+
+def is_of_strings(sign: str, error: Error) -> bool:
+    return bool(re.search(rf"'\{sign}' cannot be applied to \((?:[^;]*, )?(?:STRING|CHAR|VARCHAR)\b", str(error).partition("\n")[0]))
 
 
 class Sorting(NamedTuple):
@@ -99,7 +103,24 @@ class Table(Refusing):
         return self._schema.get_column_names()
 
     def _then(self, query: str) -> Table:
-        return Table(self._env, query)
+        while True:
+            try:
+                return Table(self._env, query)
+            except Error as error:
+                if (at := self._plus_of_strings(query) if is_of_strings("+", error) else None) is None:
+                    raise
+                query = f"{query[:at]}||{query[at + len(PLUS) :]}"
+
+    def _plus_of_strings(self, query: str) -> int | None:
+        """The place of the plus that the planner has refused. It refuses a product there alike."""
+        for token in re.finditer(f"{TOKENS}|{re.escape(PLUS)}", query):
+            if token[0] == PLUS:
+                try:
+                    Table(self._env, f"{query[: token.start()]}*{query[token.end() :]}")
+                except Error as error:
+                    if is_of_strings("*", error):
+                        return token.start()
+        return None
 
     def _is_valid(self, query: str) -> bool:
         try:
@@ -272,7 +293,10 @@ class Table(Refusing):
     def order_by(self, *fields: Expression) -> Table:
         keys = [text_of(expression(one)) for one in fields]
         query = f"SELECT * FROM {self} ORDER BY {', '.join(keys)}"
-        return Table(self._env, query, Sorting(query, ordering.by_keys(str(self), list(map(ordering.split, keys)))))
+        order = ordering.by_keys(str(self), list(map(ordering.split, keys)))
+        if PLUS in query:
+            query, order = self._then(query)._query, order._replace(rows=self._then(order.rows)._query)
+        return Table(self._env, query, Sorting(query, order))
 
     def _to_cut(self) -> Sorting:
         if self._order is LOST:
