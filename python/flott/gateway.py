@@ -58,6 +58,9 @@ class Gateway:
         # Not as arguments, which other users can read.
         access = [f"{key}={value}" for key, value in settings.items() if key.startswith(("security.", "rest.", "client."))]
         access[:0] = json.loads(os.environ.get("FLOTT_DYNAMIC_PROPERTIES", "[]"))
+        # A gateway does not start with the mode AUTOMATIC, which a job's program replaces.
+        if "execution.runtime-mode" in settings:
+            access = [pair for pair in access if "".join(pair.lower().split()) != "execution.runtime-mode=automatic"]
         self.environment = {**os.environ, "FLOTT_COORDINATOR": address or "", "FLOTT_DYNAMIC_PROPERTIES": json.dumps(access)}
         command = [executable(), "sql-gateway", "--private", "--address-file", str(self.folder / "address")]
         # In a session of its own, so that Ctrl-C cancels one statement and keeps the tables.

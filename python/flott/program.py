@@ -145,6 +145,8 @@ class Program:
     @functools.cached_property
     def connection(self) -> Connection:
         own = {key: value for key, value in inherited().items() if key.endswith("executable")}
+        if inherited().get(MODE, "").upper() == "AUTOMATIC":
+            own[MODE] = "STREAMING"
         return connect(None if self.harness else os.environ.get("FLOTT_SUBMIT") or None, settings=own)
 
     @functools.cached_property

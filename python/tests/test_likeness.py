@@ -83,6 +83,7 @@ def test_an_order_outlasts_the_next_calls(batch):
         "aggregate": (down.select(s.min).limit(1), "a"),
         "view": (batch.from_path("down").select(s).limit(3), "dcb"),
         "sql": (sql("*", "ORDER BY i DESC -- last").limit(1), "d"),
+        "sql, in parentheses": (batch.sql_query(f"( (SELECT * FROM {table} ORDER BY (i) DESC) )").select(s).limit(1), "d"),
         "sql, by position": (sql("-i, s", "ORDER BY 1 LIMIT 3").select(s).offset(1), "cb"),
         "sql, by an alias": (sql("-i AS i, s", "ORDER BY i NULLS LAST").select(s).limit(1), "d"),
         "sql, not selected": (sql("s", "ORDER BY MOD(i, 2), i DESC").select(s.upper_case), "DBCA"),

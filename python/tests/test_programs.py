@@ -124,3 +124,8 @@ def test_only_the_embedded_packages_are_compiled_where_bytecode_is_not_written(t
     subprocess.run([executable(), "run", "job.py"], check=True, timeout=240, cwd=tmp_path, env=os.environ | own)
     compiled = {path.name.partition(".")[0] for path in tmp_path.rglob("*.pyc")}
     assert {"launch", "serving"} <= compiled and "helper" not in compiled
+
+
+def test_the_automatic_mode_may_be_a_setting(tmp_path):
+    (tmp_path / "job.py").write_text(f"{START}env.from_collection([1, 1]).key_by(abs).sum().print()\nenv.execute()")
+    assert flott_run("-Dexecution.runtime-mode=automatic", tmp_path / "job.py").stdout == "2\n"

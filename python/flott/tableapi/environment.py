@@ -207,9 +207,9 @@ class TableEnvironment(Refusing):
 
     def sql_query(self, query: str) -> Table:
         table = Table(self, query := re.sub(r";\s*$", "", query) + "\n")
-        if not is_ordered(query):
+        if not is_ordered(bare := ordering.unwrapped(query)):
             return table._in(ordering.LOST if self._loses_order(query) else None)
-        table._in(ordering.of_query(query, table._view, table._names(), table._is_valid))._query = query
+        table._in(ordering.of_query(bare, table._view, table._names(), table._is_valid))._query = query
         return table
 
     def explain_sql(self, stmt: str, *extra_details: object) -> str:

@@ -67,13 +67,18 @@ def outermost(pattern: str, query: str) -> Iterator[re.Match[str]]:
             yield token
 
 
+def unwrapped(query: str) -> str:
+    """Without parentheses around all of it."""
+    bare = without_comments(query).strip()
+    return unwrapped(bare[1:-1]) if bare.startswith("(") and not any(outermost(r"\w", bare)) else bare
+
+
 def has(pattern: str, query: str) -> bool:
     return bool(re.search(pattern, re.sub(TOKENS, " ", query), re.IGNORECASE))
 
 
 def of_query(query: str, view: str, names: Sequence[str], is_valid: Callable[[str], bool]) -> Order:
-    """That of a query which ends in ORDER BY. Keys that it does not select are added to its columns."""
-    query = without_comments(query)
+    """That of an `unwrapped` query with ORDER BY. Keys that it does not select are added to its columns."""
     start = next(outermost(ORDER_BY, query)).end()
     limit = next(outermost(LIMIT, query), None)
     listed = query[start : limit.start() if limit else None]
