@@ -315,6 +315,22 @@ def test_the_items_of_a_long_list_outlast_its_state(env):
     assert list(env.from_collection(range(10_000)).key_by(lambda _: 0).process(Buffer()).execute_and_collect()) == [True] * 3
 
 
+class Entries(ds.KeyedProcessFunction):
+    def open(self, context):
+        self.entries = context.get_map_state(ds.MapStateDescriptor("entries"))
+
+    def process_element(self, count, ctx):
+        self.entries.put_all(dict.fromkeys(range(count)))
+        keys = self.entries.keys()
+        self.entries.clear()
+        yield len(list(keys))
+
+
+def test_a_long_map_that_was_cleared_gives_no_part_of_its_entries(env):
+    with pytest.raises(flott.Error, match="cleared while it was read"):
+        list(env.from_collection([3 * PAGE_ITEMS]).key_by(abs).process(Entries()).execute_and_collect())
+
+
 NAMED = Types.ROW_NAMED(["x"], [Types.FLOAT()])
 SIDE = ds.OutputTag("side", NAMED)
 

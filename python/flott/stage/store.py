@@ -187,6 +187,7 @@ class PagedMap:
         self.first = first or {}
         self.pages: dict[int, dict[Any, Any]] = {}
         self.used: set[int] = set()
+        self.has_lost_pages = False
 
     def __reduce__(self) -> tuple[Any, ...]:
         return PagedMap, (self.slot, self.first, self.count, self.size)
@@ -251,6 +252,8 @@ class PagedMap:
         try:
             yield from list(self.first.items())
             for number in range(1, self.count):
+                if self.has_lost_pages:
+                    raise Refusal(f"{label(self.slot)} was cleared while it was read; copy it first, with list(state.items())")
                 if self.size:
                     yield from list((self.page(store, number) if number in self.pages else self.stored(store, number)).items())
         finally:
@@ -265,5 +268,5 @@ class PagedMap:
     def drop(self, store: Store) -> None:
         for number in range(1, self.count):
             store.channel.add(VALUE, store.key, page_name(self.slot, number))
-        self.size = 0
+        self.has_lost_pages, self.size = self.size > 0, 0
         self.used.clear()
