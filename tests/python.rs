@@ -73,6 +73,12 @@ fn tables_and_formats_of_pyflink() {
 }
 
 #[test]
+fn corner_cases_give_what_pyflink_gives() {
+    let Some(mut command) = pytest("tests/test_likeness.py") else { return };
+    run(&mut command).succeeded();
+}
+
+#[test]
 fn tests_of_jobs() {
     let Some(mut command) = pytest("tests/test_testing.py") else { return };
     run(command.arg("../examples/python")).succeeded();
