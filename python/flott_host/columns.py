@@ -9,7 +9,9 @@ import decimal
 from array import array
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
+from io import BytesIO
 from itertools import accumulate, chain
+from operator import sub
 from typing import Any, Literal
 
 from .pyflink import Row, named_row
@@ -109,6 +111,10 @@ def read_values(ty: Type, reader: Reader, count: int) -> list[Any]:
         keys, items = (read(child, reader) for child in ty.children)
         return [dict(zip(keys[start:end], items[start:end])) for start, end in spans]
     whole: Any = read(ty.children[0], reader) if ty.kind == "Array" else bytes(next(reader.buffers))
+    if ty.kind == "Bytes":
+        buffer = BytesIO(whole)
+        buffer.seek(offsets[0] if offsets else 0)
+        return list(map(buffer.read, map(sub, offsets[1:], offsets)))
     if ty.kind == "String":
         if not whole.isascii():
             return [whole[start:end].decode() for start, end in spans]
@@ -122,6 +128,8 @@ def read(ty: Type, reader: Reader) -> list[Any]:
         return [None] * count
     validity = next(reader.buffers)
     values = read_values(ty, reader, count)
+    if nulls == count:
+        return [None] * count
     if nulls:
         values = [value if is_valid else None for value, is_valid in zip(values, unpack_bits(validity, count))]
     convert = decoder(ty)

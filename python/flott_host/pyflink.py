@@ -25,6 +25,10 @@ class RowKind(Enum):
         return ("+I", "-U", "+U", "-D")[self.value]
 
 
+# The entries in the `__dict__` of a row that is an insert, and has no attributes beside its fields.
+PLAIN_ROW_SIZE = 2
+
+
 def named_row(names: Sequence[str], values: list[Any]) -> Row:
     """Takes the list as its own. Pickles name this function."""
     row = object.__new__(Row)
@@ -39,7 +43,8 @@ class Row:
     _kind = RowKind.INSERT
 
     def __init__(self, *values: Any, **named: Any) -> None:
-        self.__dict__.update(_values=list(values or named.values()), _fields=list(named))
+        own = self.__dict__
+        own["_values"], own["_fields"] = [*(values or named.values())], [*named]
 
     @staticmethod
     def named(names: Sequence[str], values: Iterable[Any]) -> Row:
@@ -60,7 +65,7 @@ class Row:
 
     def __reduce__(self) -> tuple[Any, ...]:
         own = self.__dict__
-        return named_row, (own["_fields"], own["_values"]), own if len(own) > 2 else None
+        return named_row, (own["_fields"], own["_values"]), own if len(own) > PLAIN_ROW_SIZE else None
 
     def __contains__(self, value: object) -> bool:
         """A string is the name of a field, if they have names."""

@@ -227,7 +227,7 @@ class Translation:
         else:
             for edge in edges:
                 key = "" if route != "key" else "X'' AS k, " if edge.route == "to_all" else "k, "
-                rows = self.pickles(edge)
+                rows = self.pickles(edge, is_for_stage=True)
                 stage.inputs[edge.route == "to_all"].append(f"SELECT {key}{TIME}, {edge.input} AS input, v FROM ({rows})")
         stage.view = f"`$stage{len(self.stages)}`"
         self.stages.append(stage)
@@ -263,11 +263,11 @@ class Translation:
         place.stage.outputs.append(output)
         return len(place.stage.outputs) - 1
 
-    def pickles(self, edge: Edge) -> str:
+    def pickles(self, edge: Edge, is_for_stage: bool = False) -> str:
         if isinstance(edge.node.work, Source) and not edge.key:
             return f"SELECT {NO_TIME} AS {TIME}, v FROM {identifier(self.name(edge.node))}"
         edge = self.in_python(edge)
-        return self.leave(edge, Output(edge.row_type(), edge.key, key_type=edge.key_type), "k, v")
+        return self.leave(edge, Output(edge.row_type(), edge.key, key_type=edge.key_type, is_for_stage=is_for_stage), "k, v")
 
     def rows(self, edges: Sequence[Edge], columns: Columns, with_clock: bool = False) -> str:
         """A query of `$time` and these columns. `$clock` is the same time as a TIMESTAMP."""

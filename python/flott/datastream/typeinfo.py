@@ -11,7 +11,7 @@ from decimal import Decimal
 from numbers import Number
 from typing import Any
 
-from flott_host.pyflink import Refusal, Row, named_row
+from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, named_row
 
 from ..text import identifier
 from .common import Instant
@@ -102,6 +102,10 @@ class TypeInformation:
         def convert_fields(value: Any) -> Any:
             if not is_row and not inner and type(value) is tuple and len(value) == len(names):
                 return value
+            if is_row and not inner and type(value) is Row and len(own := value.__dict__) == PLAIN_ROW_SIZE:
+                values, own_names = own["_values"], own["_fields"]
+                if len(values) == len(names) and (not own_names or own_names == names):
+                    return named_row(names, values.copy())
             is_named = isinstance(value, dict) or isinstance(value, Row) and value._fields != names and value.is_named_like(names)
             fields = [value[name] for name in names] if is_named else list(value) if isinstance(value, Row | tuple | list) else []
             if len(fields) != len(names):

@@ -12,7 +12,7 @@ from operator import itemgetter, length_hint
 from typing import Any
 
 from flott_host.columns import EPOCH, Type, read, read_batch, write
-from flott_host.pyflink import RowKind, named_row
+from flott_host.pyflink import PLAIN_ROW_SIZE, Row, RowKind, named_row
 from flott_host.wire import Reader, Writer
 
 from ..datastream.common import Instant, TimeDomain
@@ -20,7 +20,7 @@ from ..datastream.typeinfo import Convert, TypeInformation
 from .channel import EVENT_TIMER, UNKEYED, Channel, Request
 from .context import Task
 from .operators import AsyncCalls, Emit, Operator, Ports
-from .pickles import IMMUTABLE, PROTOCOL, UNPICKLABLE, Apart, checked, copied, key_bytes, key_of
+from .pickles import IMMUTABLE, PROTOCOL, ROW_MARK, UNPICKLABLE, Apart, checked, copied, key_bytes, key_of, row_of
 from .state import ListState, expire
 from .store import NoKey
 from .timers import EXPIRY, MAX_TIME, MIN_TIME
@@ -41,9 +41,10 @@ class Output:
     fields: Callable[[Any], Sequence[Any]] | None = None
     width: int = 0
     key_type: TypeInformation | None = None
+    is_for_stage: bool = False
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Output, (self.type, Apart(self.key), self.fields, self.width, self.key_type)
+        return Output, (self.type, Apart(self.key), self.fields, self.width, self.key_type, self.is_for_stage)
 
 
 @dataclass
@@ -129,10 +130,13 @@ def write_bytes(values: list[bytes], writer: Writer) -> None:
 def write_numbers(ty: Type, values: list[Any], writer: Writer) -> None:
     try:
         numbers = array("i" if ty is INT else "q", values)
+        nulls = 0
     except TypeError:
-        return write(ty, values, writer)
-    writer.node(len(values), 0)
-    writer.buffer(b"")
+        if (nulls := values.count(None)) < len(values):
+            return write(ty, values, writer)
+        numbers = array("i" if ty is INT else "q", [0]) * nulls
+    writer.node(len(values), nulls)
+    writer.buffer(bytes((nulls + 7) // 8))
     writer.buffer(numbers.tobytes())
 
 
@@ -150,6 +154,7 @@ class Collected:
         convert, fields, dumps = output.type.converter(), output.fields, pickle.dumps
         select = output.key and ports.method(output.key, "get_key")
         width = output.type.plain_width()
+        names = output.is_for_stage and output.type.kind == "ROW" and dumps(list(output.type.names), PROTOCOL)
         as_declared = output.key_type and output.key_type.key_converter()
         # The type of the whole numbers that stay as they are.
         whole = int if not as_declared or type(as_declared(0)) is int else None
@@ -164,7 +169,10 @@ class Collected:
                 row = row if IMMUTABLE.issuperset(map(type, row)) else copied(row)
             else:
                 try:
-                    row = dumps(value, PROTOCOL)
+                    if names and type(value) is Row and len(own := value.__dict__) == PLAIN_ROW_SIZE:
+                        row = ROW_MARK + dumps((names, own["_values"]), PROTOCOL)
+                    else:
+                        row = dumps(value, PROTOCOL)
                 except UNPICKLABLE:
                     row = checked(value, f"the row {value!r:.200}")
             # Only now, since reading a long list hands over the rows so far.
@@ -256,7 +264,8 @@ class RunningChain:
         inputs: Iterable[int] = repeat(0) if chain.table else read(INT, reader)
         self.values = chain.table.decode(self.parameters[1:], reader) if chain.table else read(BYTES, reader)
         self.rest, handlers = iter(self.values), self.inputs
-        values = self.rest if chain.table else map(pickle.loads, self.rest)
+        has_rows = not chain.table and ROW_MARK[0] in map(itemgetter(0), self.values)
+        values = self.rest if chain.table else map(row_of if has_rows else pickle.loads, self.rest)
         if isinstance(chain.head.operator, AsyncCalls):
             rows, self.values = list(zip(times, values, strict=True)), []
             handlers[0](rows)
@@ -316,4 +325,4 @@ class RunningChain:
         if not self.values or length_hint(self.rest) == len(self.values):
             return ""
         value = self.values[-1 - length_hint(self.rest)]
-        return f"for the row {value if self.chain.table else pickle.loads(value)!r:.1000}"
+        return f"for the row {value if self.chain.table else row_of(value)!r:.1000}"

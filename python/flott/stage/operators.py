@@ -128,7 +128,7 @@ class Process(Operator):
     def open(self, ports: Ports) -> Sequence[Emit]:
         def processing(name: str) -> Emit:
             is_broadcast = name == "process_broadcast_element"
-            function, emit_all = ports.method(self.function, name), ports.emit_all
+            function, emit, emit_all = ports.method(self.function, name), ports.emit, ports.emit_all
             context = Context(ports.task, ports.is_keyed and not is_broadcast, is_broadcast)
             has_warned = False
 
@@ -140,8 +140,15 @@ class Process(Operator):
                     print(f"warning: {name} returns a string, so each letter is a row, as in PyFlink; write yield instead of return")
                 emit_all(results)
 
-            # A generator returns no string.
-            return (lambda value: emit_all(function(value, context))) if isgeneratorfunction(function) else process
+            def generate(value: Any) -> None:
+                for result in function(value, context):
+                    if type(result) is tuple and len(result) == 2:
+                        emit_all((result,))
+                    else:
+                        emit(result)
+
+            # A generator returns no string, and often yields nothing.
+            return generate if isgeneratorfunction(function) else process
 
         of_timers = Context(ports.task, True)
         ports.on_timer = lambda time, _: ports.emit_all(self.function.on_timer(time, of_timers))

@@ -7,16 +7,19 @@ import pickle
 import sys
 from datetime import date, datetime, timezone
 from decimal import Decimal
+from functools import lru_cache
 from numbers import Number
 from typing import Any
 from zlib import crc32
 
-from flott_host.pyflink import Refusal, Row, named_row
+from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, named_row
 
 from ..optional import library
 
 PROTOCOL = 4
 IMMUTABLE = frozenset([str, int, float, bool, bytes, type(None), Decimal, date, datetime])
+# Between stages, a Row may be this mark and a pickle of its pickled names and its values. Naming its class costs more than all that.
+ROW_MARK = b"R"
 UNPICKLABLE = (pickle.PicklingError, TypeError, AttributeError, RecursionError)
 # Those that any stage so far has named. A later stage may get their values without naming them.
 MAIN_CLASSES: dict[str, type] = {}
@@ -37,8 +40,21 @@ def checked(value: object, subject: str) -> bytes:
         raise Refusal(f"{subject} cannot be pickled: {error}; keep connections and locks in fields that open() sets") from None
 
 
+names_of = lru_cache(maxsize=256)(pickle.loads)
+
+
+def row_of(stored: bytes) -> Any:
+    """A value from another stage."""
+    if stored[0] != ROW_MARK[0]:
+        return pickle.loads(stored)
+    names, values = pickle.loads(stored[1:])
+    return named_row(names_of(names), values)
+
+
 def copied(value: Any) -> Any:
     """For a second reader of a value, since the first may change it."""
+    if type(value) is Row and len(own := value.__dict__) == PLAIN_ROW_SIZE and IMMUTABLE.issuperset(map(type, own["_values"])):
+        return named_row(own["_fields"], own["_values"].copy())
     is_immutable = type(value) in IMMUTABLE or type(value) is tuple and IMMUTABLE.issuperset(map(type, value))
     return value if is_immutable else pickle.loads(checked(value, "a row"))
 
