@@ -233,3 +233,17 @@ def test_long_uids_with_one_beginning_keep_their_functions(env):
     keyed = env.from_collection([1]).key_by(lambda _: 0)
     debits, credits = keyed.map(lambda _: "debit").uid("u" * 80 + "a"), keyed.map(lambda _: "credit").uid("u" * 80 + "b")
     assert sorted(debits.union(credits).execute_and_collect()) == ["credit", "debit"]
+
+
+def test_rows_keep_their_names_kinds_and_values_between_stages(env):
+    def made(n):
+        row = ds.Row.of_kind(ds.RowKind.DELETE if n == 1 else ds.RowKind.INSERT, n, [n])
+        return ds.Row(b=[n], a=n) if n == 2 else row
+
+    def typed(numbers, names):
+        return env.from_collection(numbers).map(made, ds.Types.ROW_NAMED(names, [ds.Types.INT(), ds.Types.PICKLED_BYTE_ARRAY()]))
+
+    rows = typed([0, 1, 2], ["a", "b"]).union(typed([3], ["x", "y"]), env.from_collection([(4,)])).key_by(lambda row: row[0])
+    shown = rows.map(lambda row: f"{row.get_row_kind()} {row!r}" if isinstance(row, ds.Row) else repr(row))
+    wanted = ["(4,)", "+I Row(a=0, b=[0])", "+I Row(a=2, b=[2])", "+I Row(x=3, y=[3])", "-D Row(a=1, b=[1])"]
+    assert sorted(shown.execute_and_collect()) == wanted
