@@ -33,6 +33,23 @@ fn updates_and_deletes_reach_their_keys() {
 }
 
 #[test]
+fn a_delete_finds_the_key_that_the_server_has_trimmed_or_rounded() {
+    let Some(db) = database::postgres() else { return };
+    db.run("CREATE TABLE t (s varchar(2), i interval(0), PRIMARY KEY (s, i))");
+    run_sql(&format!(
+        "{};
+         CREATE TABLE t (s STRING, i STRING, PRIMARY KEY (s, i) NOT ENFORCED)
+           WITH ({}, 'sink.buffer-flush.max-rows' = '1', 'sink.buffer-flush.interval' = '0');
+         INSERT INTO t SELECT CAST(n % 3 AS STRING) || '    ', '1.6 seconds' FROM numbers
+           GROUP BY CAST(n % 3 AS STRING) || '    ' HAVING COUNT(*) < 4",
+        numbers(10, "'rows-per-second' = '20'"),
+        db.jdbc("t"),
+    ))
+    .succeeded();
+    assert_eq!(db.rows("SELECT s FROM t ORDER BY s"), ["0 ", "2 "]);
+}
+
+#[test]
 fn refusals_name_the_row_the_column_and_the_remedy() {
     let Some(db) = database::postgres() else { return };
     db.run("CREATE TABLE t (id int PRIMARY KEY, s varchar(3), n int2, d numeric(3, 1))");

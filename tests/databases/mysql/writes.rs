@@ -108,6 +108,9 @@ fn a_delete_finds_the_key_that_the_server_has_rounded() {
             ("FLOAT", Type::Double, ["0.1", "0.2"]),
             ("VARCHAR(9)", Type::BigInt, ["1", "2"]),
             ("BIGINT", Type::String, ["9007199254740993", "9007199254740992"]),
+            ("CHAR(5)", Type::String, ["a ", "b"]),
+            ("VARCHAR(3)", Type::String, ["éa   ", "b"]),
+            ("BINARY(4)", Type::String, ["ab", "b"]),
         ] {
             db.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t (k {column} PRIMARY KEY)"));
             let mut table = Table::open(&db, "t", "useSSL=false");

@@ -1,5 +1,7 @@
 //! From a column of a declared type to the literals for a column on the server.
 
+use std::borrow::Cow;
+
 use flott_connector_base::columns::Cells;
 use flott_connectors::bad_record::excerpt;
 use flott_jdbc::Field;
@@ -137,6 +139,11 @@ impl Literal {
                 let bits = cells.bytes(row).iter().try_fold(0, shift).ok_or("it has more than 64 bits")?;
                 out.push_str(itoa::Buffer::new().format(bits));
             }
+            Type::Bytes if kind == Kind::Binary && self.purpose == Purpose::Delete => {
+                let mut padded = cells.bytes(row).to_vec();
+                padded.resize(padded.len().max(self.column.length as usize), 0);
+                quote::write_bytes(&padded, out)
+            }
             Type::Bytes => quote::write_bytes(cells.bytes(row), out),
             Type::Date => return self.moment(cells.word(row) * 86_400, 0, true, out),
             Type::Timestamp(digits) => {
@@ -204,6 +211,7 @@ impl Literal {
 
     #[inline]
     fn string(&self, text: &str, out: &mut String) -> Result<(), Unfit> {
+        let text = &*if self.purpose == Purpose::Delete { self.as_stored(text) } else { text.into() };
         match self.column.kind {
             // In quotes, it would be compared as a DOUBLE.
             kind if is_number(kind) => match fraction_of_number(text) {
@@ -241,6 +249,20 @@ impl Literal {
         }
         quote::write_text(text, self.has_escapes, out);
         Ok(())
+    }
+
+    /// The server drops the spaces that end a `CHAR` or exceed a `VARCHAR`, and pads a `BINARY`.
+    fn as_stored<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        let (length, trimmed) = (self.column.length as usize, text.trim_end_matches(' '));
+        match self.type_name.split('(').next() {
+            Some("char") => trimmed.into(),
+            Some("varchar") => {
+                let end = text.char_indices().nth(length).map_or(text.len(), |(end, _)| end);
+                text[..end.max(trimmed.len())].into()
+            }
+            Some("binary") => (text.to_string() + &"\0".repeat(length.saturating_sub(text.len()))).into(),
+            _ => text.into(),
+        }
     }
 
     fn holds(&self, text: &str) -> bool {

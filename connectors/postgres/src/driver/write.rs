@@ -186,6 +186,9 @@ impl Session {
                 Kind::Numeric | Kind::Time | Kind::Timestamp | Kind::TimestampTz if as_written => {
                     (&own, has_no_nul, &field.column.type_name)
                 }
+                _ if as_written && field.column.type_name.starts_with("interval") => {
+                    ("text", has_no_nul, &field.column.type_name)
+                }
                 Kind::Numeric if is_text => (&own, is_number, &own),
                 Kind::Date if is_text && !as_written => (&own, is_date, &own),
                 _ if kind.is_text() || own == "citext" => (&own, has_no_nul, &own),
@@ -199,7 +202,15 @@ impl Session {
             self.fill(at, &kind, cells, keys.rows, fits);
             arrays.push(format!("${}::{sent}[]", at + 1));
             names += &format!("c{at}, ");
-            matches.push(format!("{column} = k.c{at}::{cast}"));
+            matches.push(match &field.column.type_name {
+                // An insert drops the spaces beyond the length, but the cast drops any letters.
+                bounded
+                    if as_written && bounded.starts_with("character varying(") && bounded.ends_with(')') =>
+                {
+                    format!("{column} = k.c{at}::{bounded} AND rtrim({column}) = rtrim(k.c{at})")
+                }
+                _ => format!("{column} = k.c{at}::{cast}"),
+            });
         }
         Ok((format!("unnest({}) WITH ORDINALITY AS k ({names}place)", arrays.join(", ")), matches))
     }
