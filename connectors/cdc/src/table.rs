@@ -266,6 +266,19 @@ impl Table {
         self.startup == Startup::Initial && self.takes_ghosts()
     }
 
+    /// The warning for a table of the server that has no unique index within the declared key.
+    #[doc(hidden)]
+    pub fn unenforced_key(&self, table: &str) -> Option<String> {
+        let matters =
+            !self.primary_key.is_empty() && self.follower.is_none() && self.startup != Startup::Snapshot;
+        matters.then(|| {
+            format!(
+                "no unique index keeps the declared PRIMARY KEY of '{table}' unique, and a key that repeats even within one UPDATE \
+                 loses rows; add such an index, or declare no key"
+            )
+        })
+    }
+
     /// Equal for scans whose digests can be compared. `None` if it has no digest.
     #[doc(hidden)]
     pub fn digest_signature(&self) -> Option<u64> {

@@ -48,6 +48,16 @@ fn a_narrowed_column_ends_the_job() {
 }
 
 #[test]
+fn a_widening_ends_a_job_that_reads_the_text_of_the_column() {
+    let Some(database) = both().last() else { return };
+    database.run("CREATE TABLE t (id INT NOT NULL, v TIME); INSERT INTO t VALUES (1, '10:00')");
+    let mut job = job::start(&database, COLUMNS, "");
+    job.wait_for_lines(1);
+    database.run("ALTER TABLE t MODIFY v TIME(3)");
+    fails(&mut job, &["from time to time(3)", "no unique index keeps the declared PRIMARY KEY"]);
+}
+
+#[test]
 fn a_truncation_ends_the_job_unless_it_is_skipped() {
     for (database, statement) in both().zip(["TRUNCATE t", "DROP TABLE t"]) {
         let mut job = following(&database, "");

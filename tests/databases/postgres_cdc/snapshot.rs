@@ -144,6 +144,33 @@ fn a_snapshot_resumes_from_a_checkpoint_on_another_address() {
     script.eventually(sums, db.value(SUMS));
 }
 
+#[test]
+fn a_snapshot_does_not_resume_in_another_order_of_its_key() {
+    for collation in ["C", "sv-x-icu"] {
+        let Some(db) = database::postgres() else { return };
+        create(&db, 50_000);
+        db.run("ALTER TABLE t ALTER id TYPE text COLLATE \"en-x-icu\"");
+        let proxy = Proxy::to(db.address);
+        proxy.limit(SLOW);
+        let mut script = Script::start(&summing(&db.through(proxy.address()), ""));
+        wait_for_changes(&mut script, 3);
+        script.wait_for_checkpoint();
+        script.kill();
+        db.run(&format!("ALTER TABLE t ALTER id TYPE text COLLATE \"{collation}\""));
+        script.restore_as(&summing(&db, ""));
+        fails_with(&mut script, &["was altered during its snapshot"]);
+    }
+}
+
+#[test]
+fn a_declared_key_without_an_index_is_warned_of() {
+    let Some(db) = database::postgres() else { return };
+    create(&db, 1);
+    db.run("ALTER TABLE t DROP CONSTRAINT t_pkey");
+    Script::start(&summing(&db, ""))
+        .eventually(|script| script.stderr().contains("no unique index keeps"), true);
+}
+
 /// It takes a minute, but hardly any CPU.
 #[test]
 fn a_long_snapshot_lets_vacuum_go_on_and_stays_exact() {

@@ -133,6 +133,14 @@ impl Found {
         scan.primary_key.iter().filter_map(|at| self.position(scan, *at)).collect()
     }
 
+    /// Whether the server still orders each part of the key in the same way, as far as the key tells.
+    pub fn orders_as(&self, key: &Key) -> bool {
+        let fits = |(name, order): &(String, Order)| {
+            self.columns.iter().all(|column| column.attribute.name != *name || column.order == *order)
+        };
+        !key.has_index || key.parts.iter().all(fits)
+    }
+
     /// All rows that a declared key ever has must lie in one chunk, or the snapshot could hold two of them.
     pub fn key(&self, scan: &Table) -> Key {
         let declared = self.declared_key(scan);

@@ -494,6 +494,15 @@ impl<'a> Session<'a> {
                 table.quoted()
             ));
         }
+        for (scan, table) in
+            catalog.matches.iter().map(|(at, oid)| (&capture.tables[*at], &catalog.tables[oid]))
+        {
+            let declared = table.declared_key(scan);
+            if !table.indexes.iter().any(|index| index.columns.iter().all(|column| declared.contains(column)))
+            {
+                scan.unenforced_key(&table.shown()).into_iter().for_each(|warning| self.say(warning));
+            }
+        }
         check::heirs(&capture.tables, catalog, &mut Problems::default())
             .into_iter()
             .for_each(|warning| self.say(warning));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flott_cdc::{Origin, Startup};
 use flott_dataflow::notices;
 use flott_schema::{Error, Result};
-use flott_types::Type;
+use flott_types::{Column, Type};
 
 use super::super::catalog;
 use super::super::dump::START_ANEW;
@@ -213,15 +213,23 @@ impl Log<'_> {
         self.compare(name, before.layout(name).map(|layout| &**layout))
     }
 
+    fn declared(&self, name: &TableName) -> impl Iterator<Item = &Column> {
+        self.readers(name).into_iter().flat_map(|at| &self.outbox.capture.tables[at].columns)
+    }
+
     fn columns_read(&self, name: &TableName) -> Vec<String> {
-        let declared = self.readers(name).into_iter().flat_map(|at| &self.outbox.capture.tables[at].columns);
-        declared.filter(|column| column.ty != Type::Null).map(|column| column.name.clone()).collect()
+        self.declared(name)
+            .filter(|column| column.ty != Type::Null)
+            .map(|column| column.name.clone())
+            .collect()
     }
 
     /// Fails if the values that a query has read may have changed with the layout.
     fn compare(&self, name: &TableName, old: Option<&Layout>) -> Result<()> {
         let (Some(old), Some(new)) = (old, self.outbox.progress.layout(name)) else { return Ok(()) };
         for read in self.columns_read(name) {
+            // The text of a time or a decimal shows all digits of its type.
+            let is_text = self.declared(name).any(|own| own.name == read && own.ty == Type::String);
             match (old.column(&read), new.column(&read)) {
                 (Some(_), None) => return Err(lost_column(name, &read)),
                 (Some(old), Some(new)) if (old.counts, new.counts) == (Some(false), Some(true)) => {
@@ -230,7 +238,9 @@ impl Log<'_> {
                 }
                 // There, it is another name for LONGTEXT.
                 (Some(old), Some(new)) if self.server.is_mariadb && old.is_text() && new.ty == "json" => {}
-                (Some(old), Some(new)) if !old.widens_to(new) => {
+                (Some(old), Some(new))
+                    if !old.widens_to(new) || is_text && old.ty != "bit" && old.pads_to(new) =>
+                {
                     return Err(Error::configuration(format!(
                         "the column '{read}' of '{name}' was changed from {} to {}, which may change its values without events",
                         old.type_text(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flott_cdc::{Capture, Origin};
+use flott_dataflow::notices;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
@@ -114,7 +115,16 @@ fn shape(
         indexes.entry((row.text(0) != "PRIMARY", row.text(0))).or_default().push(column(row.text(1)));
     }
     let table = &capture.tables[scan];
-    let declared = table.primary_key.iter().map(|at| column(&table.columns[*at].name)).collect();
+    let declared: Vec<_> = table.primary_key.iter().map(|at| column(&table.columns[*at].name)).collect();
+    let is_declared = |part: &Option<&Current>| {
+        declared
+            .iter()
+            .flatten()
+            .any(|own| part.is_some_and(|part| part.definition.name == own.definition.name))
+    };
+    if !indexes.values().any(|index| index.iter().all(is_declared)) {
+        table.unenforced_key(&name.to_string()).iter().for_each(|warning| notices::say(warning));
+    }
     let unique = indexes.into_values().chain([declared]).find_map(|key| Shape::new(key.into_iter(), true));
     match (unique, &capture.settings[scan].chunk_column) {
         (Some(shape), _) => Ok(shape),
