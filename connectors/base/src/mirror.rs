@@ -53,6 +53,8 @@ pub struct Described {
     /// The sets of columns by which it can be written. An empty one stands for any.
     pub keys: Vec<Vec<String>>,
     pub comment: String,
+    /// The [`Mirror::id_form`] of the key that it was created with, if it tells.
+    pub id_form: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -109,7 +111,9 @@ pub struct Traits {
     pub is_stream: bool,
     pub ignores_case_of_columns: bool,
     pub renames_columns: bool,
+    /// Whether a column of the key can get another native type, and whether others can.
     pub retypes_keys: bool,
+    pub retypes_values: bool,
     /// How long changes wait for others.
     pub interval: Duration,
     /// The rows of a snapshot that are written at once.
@@ -125,6 +129,7 @@ impl Default for Traits {
             ignores_case_of_columns: false,
             renames_columns: true,
             retypes_keys: true,
+            retypes_values: true,
             interval: Duration::ZERO,
             snapshot_rows: 20_000,
         }
@@ -153,6 +158,11 @@ pub trait Mirror: Send + Sync {
     /// Whether a column keeps its values if it is widened so.
     fn retypes(&self, _from: &Type, _to: &Type) -> bool {
         true
+    }
+
+    /// Where rows are identified by a text of their key: what that text depends on. `key` has stored columns.
+    fn id_form(&self, _key: &[Field]) -> Option<String> {
+        None
     }
 
     /// Shuts out earlier attempts, and returns the last position that one has committed. `any` is a table that exists.

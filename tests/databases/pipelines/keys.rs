@@ -2,9 +2,10 @@
 
 use super::{Pipeline, Target, pair};
 use crate::servers::database::Product;
-use crate::servers::{clickhouse, kafka};
+use crate::servers::{clickhouse, iceberg, kafka, search};
 
 const DECLARED: &str = "transform:\n  - source-table: \\.*.t\n    primary-keys: id\n    filter: n > 0";
+const EVOLVE: &str = "pipeline:\n  schema.change.behavior: evolve";
 
 fn copy_by_declared_key(product: Product, target: &Target) {
     let Some(source) = product.database() else { return };
@@ -86,7 +87,7 @@ fn a_key_with_another_collation_is_read_from_its_start() {
         pipeline.kill();
         source.run(migration);
         pipeline.start();
-        pipeline.wait_for("a migration has rebuilt its key; the job reads it again");
+        pipeline.wait_for("its key was rebuilt; the job reads it again");
     }
 }
 
@@ -94,11 +95,82 @@ fn a_key_with_another_collation_is_read_from_its_start() {
 fn evolve_creates_a_table_of_clickhouse_anew_for_a_wider_key() {
     let Some((source, target)) = Product::Postgres.database().zip(clickhouse::recent()) else { return };
     source.run("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)");
-    let more = "pipeline:\n  schema.change.behavior: evolve";
-    let mut pipeline = Pipeline::new(&source, &Target::ClickHouse(target), more);
+    let mut pipeline = Pipeline::new(&source, &Target::ClickHouse(target), EVOLVE);
     pipeline.start();
     pipeline.await_equal("t");
     source.run("ALTER TABLE t ALTER id TYPE bigint; INSERT INTO t VALUES (5000000000)");
     pipeline.wait_for("the job reads it again");
     pipeline.await_equal("t");
+}
+
+#[test]
+fn many_deletes_of_a_declared_key_without_an_index_are_not_all_looked_up() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    let digits = "(SELECT 0 n UNION SELECT 1 UNION SELECT 2 UNION SELECT 3)";
+    let (tables, sum): (Vec<_>, Vec<_>) =
+        (0..8).map(|at| (format!("{digits} d{at}"), format!("{} * d{at}.n", 4_u32.pow(at)))).unzip();
+    source.run(&format!(
+        "CREATE TABLE t (id INT NOT NULL, n INT); INSERT INTO t SELECT {}, 1 FROM {}",
+        sum.join(" + "),
+        tables.join(", ")
+    ));
+    let mut pipeline = Pipeline::new(&source, &target, DECLARED);
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("UPDATE t SET id = id + 100000 WHERE id < 16000");
+    pipeline.wait_for("give its 'primary-keys' an index");
+    pipeline.await_equal("t");
+}
+
+fn with_decimal_key(target: &Target, more: &str) -> Option<Pipeline> {
+    let source = Product::Postgres.database()?;
+    source.run("CREATE TABLE t (id numeric(6, 1) PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1), (2.5, 2)");
+    let mut pipeline = Pipeline::new(&source, target, more);
+    pipeline.start();
+    pipeline.await_rows("t", "n", &[1, 2]);
+    pipeline.await_checkpoint();
+    source.run(
+        "ALTER TABLE t ALTER id TYPE numeric(9, 3); DELETE FROM t WHERE n = 1; INSERT INTO t VALUES (3, 3)",
+    );
+    Some(pipeline)
+}
+
+#[test]
+fn an_index_takes_no_second_spelling_of_its_ids() {
+    let target = || search::index().map(Target::Search);
+    let Some(mut lenient) = target().and_then(|target| with_decimal_key(&target, "")) else { return };
+    lenient.wait_for("has ids that are made of (id DECIMAL(.., 1))");
+    lenient.kill();
+    std::fs::remove_dir_all(lenient.folder.path().join("state")).unwrap();
+    assert!(
+        format!("{:?}", lenient.flott(&["run", "--plan", "p.yaml"])).contains("has ids that are made of")
+    );
+
+    let Some(mut evolving) = target().and_then(|target| with_decimal_key(&target, EVOLVE)) else { return };
+    evolving.await_rows("t", "n", &[2, 3]);
+    evolving.source.run("ALTER TABLE t ALTER n TYPE text USING 'n' || n");
+    evolving.await_rows("t", "n", &["n2", "n3"]);
+}
+
+#[test]
+fn evolve_creates_a_table_of_iceberg_anew_for_a_key_with_another_scale() {
+    let target = iceberg::shared().map(|server| Target::Iceberg(server, server.fresh_name()));
+    let Some(mut pipeline) = target.and_then(|target| with_decimal_key(&target, EVOLVE)) else { return };
+    pipeline.wait_for("the job reads it again");
+    pipeline.await_rows("t", "n", &[2, 3]);
+}
+
+#[test]
+fn a_topic_is_cleared_for_a_renamed_key_and_for_another_table() {
+    let Some((source, broker)) = Product::Postgres.database().zip(kafka::broker()) else { return };
+    source.run("CREATE TABLE t (k INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1); CREATE TABLE u (LIKE t INCLUDING ALL)");
+    let mut pipeline = Pipeline::new(&source, &Target::Kafka(broker, broker.topic("cleared", 1)), "");
+    pipeline.start();
+    pipeline.await_rows("t", "n", &[1]);
+    source.run("ALTER TABLE t RENAME k TO id; UPDATE t SET n = 2");
+    pipeline.await_rows("t", "id, n", &["1|2"]);
+    source.run("DROP TABLE t");
+    pipeline.wait_for("was dropped or renamed");
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (3, 3)");
+    pipeline.await_rows("t", "id, n", &["3|3"]);
 }

@@ -190,6 +190,7 @@ impl MirrorClient for Session {
             // Another engine would keep deleted rows.
             keys: key.filter(|_| storage.is_replacing() && own.len() == 2).into_iter().collect(),
             comment: self.client.texts(["comment"], &from)?.into_iter().flatten().collect(),
+            id_form: None,
         }))
     }
 

@@ -53,6 +53,8 @@ impl Mirror for Search {
             interval: Duration::from_millis(20),
             snapshot_rows: 10_000,
             renames_columns: false,
+            retypes_keys: false,
+            retypes_values: false,
             ..Traits::default()
         }
     }
@@ -88,6 +90,10 @@ impl Mirror for Search {
         Ok((Field::new(&field.name, ty, native), loss))
     }
 
+    fn id_form(&self, key: &[Field]) -> Option<String> {
+        Some(id_form(key.iter()))
+    }
+
     fn connect(&self, _writer: usize) -> Result<Box<dyn MirrorClient>> {
         Ok(Box::new(Session {
             search: self.clone(),
@@ -120,12 +126,23 @@ fn properties(fields: &[Field]) -> Value {
     Map::from_iter(fields.iter().map(|field| (field.name.clone(), mapping(field)))).into()
 }
 
+/// Indices hold it, so its spelling is frozen.
+fn id_form<'a>(key: impl Iterator<Item = &'a Field>) -> String {
+    let part = |field: &Field| match field.ty {
+        Type::Decimal(_, scale) => format!("{} DECIMAL(.., {scale})", field.name),
+        ref ty => format!("{} {ty}", field.name),
+    };
+    Vec::from_iter(key.map(part)).join(", ")
+}
+
 /// A field stays in the mapping for ever, and in each document until that is written again.
 fn request(name: &TableName, ddl: &Ddl) -> Option<(Method, String, String)> {
     let path = format!("/{}", path_segment(&name.table));
     Some(match ddl {
         Ddl::Create(new) => {
-            let mappings = json!({"_meta": {"comment": new.comment}, "properties": properties(&new.columns)});
+            let key = new.key.iter().filter_map(|name| new.columns.iter().find(|own| own.name == *name));
+            let meta = json!({"comment": new.comment, "key": id_form(key)});
+            let mappings = json!({"_meta": meta, "properties": properties(&new.columns)});
             (Method::PUT, path, json!({"settings": new.options, "mappings": mappings}).to_string())
         }
         Ddl::Add(field) | Ddl::Retype(field, _) => (
@@ -187,6 +204,7 @@ impl MirrorClient for Session {
             columns: mappings["properties"].as_object().into_iter().flatten().map(field).collect(),
             keys: vec![Vec::new()],
             comment: mappings["_meta"]["comment"].as_str().unwrap_or_default().into(),
+            id_form: mappings["_meta"]["key"].as_str().map(String::from),
         }))
     }
 

@@ -23,6 +23,9 @@ use super::{Mode, Overrides, Writing};
 use crate::catalog::{self, TableAddress};
 use crate::spec::MAIN;
 
+const METADATA_COLUMNS: [&str; 7] =
+    ["_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_last_updated_sequence_number"];
+
 /// `catalog` has the options of `CREATE CATALOG`, and `properties` those of each new table. Changes wait for `interval`.
 pub fn mirror(
     catalog: &BTreeMap<String, String>,
@@ -76,6 +79,13 @@ impl Mirror for Lake {
     }
 
     fn stored(&self, field: &Field, _key_parts: usize) -> Result<(Field, Option<&'static str>)> {
+        if METADATA_COLUMNS.contains(&&*field.name) {
+            return Err(Error::configuration(format!(
+                "the column '{}' has a name that Iceberg's readers need",
+                field.name
+            ))
+            .with_remedy("give it another with a projection"));
+        }
         let ty = match field.ty.clone() {
             Type::TinyInt | Type::SmallInt => Type::Int,
             Type::Timestamp(..=6) => Type::Timestamp(6),
@@ -120,6 +130,7 @@ impl MirrorClient for Session {
                 columns: info.columns.iter().map(field).collect(),
                 keys: vec![info.primary_key.iter().map(|at| info.columns[*at].name.clone()).collect()],
                 comment: comment.unwrap_or_default(),
+                id_form: None,
             },
         ))
     }

@@ -197,6 +197,7 @@ impl MirrorClient for Client {
             columns: found.columns.iter().map(|column| dialect.field(column)).collect(),
             keys: found.unique_keys.iter().map(names).collect(),
             comment: dialect.comment(connection, name)?,
+            id_form: None,
         }))
     }
 

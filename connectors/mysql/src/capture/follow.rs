@@ -178,6 +178,17 @@ impl Inspector for Source {
             {
                 table.obstacles.push(UNLOGGED_CASCADES.into());
             }
+            let is_known = |part: &&TextRow| {
+                part.text(3).is_empty()
+                    || table.columns.iter().any(|column| column.field.name == part.text(3))
+            };
+            // The table would look as if it had no key. A user who may not see all columns is told so instead.
+            if !table.columns.is_empty()
+                && table.obstacles.is_empty()
+                && !by_table.get(name).into_iter().flatten().all(is_known)
+            {
+                return Err(transient(format!("table '{name}' has changed while the catalog was read")));
+            }
             if let Some((index, key)) = by_table.get(name).and_then(|parts| Source::key(table, parts)) {
                 let order = Vec::from_iter(key.iter().map(|at| &*collations[name][*at])).join(",");
                 (table.key, table.key_index) = (key, Some(KeyIndex { name: index, order }));

@@ -25,8 +25,8 @@ fn needs_decimal(literal: &str) -> bool {
             "" => literal.parse::<i64>().is_err() && literal.parse::<u64>().is_err(),
             // It prints very small and very large doubles with an exponent.
             _ => literal.parse().is_ok_and(|double: f64| {
-                let is_plain =
-                    double == 0.0 || (1e-15..1e15).contains(&double.abs()) || double.fract() != 0.0;
+                let size = double.abs();
+                let is_plain = size == 0.0 || size >= 1e-15 && (size < 1e15 || size.fract() != 0.0);
                 !is_plain || double.to_string() != literal.strip_suffix(".0").unwrap_or(literal)
             }),
         }
@@ -132,6 +132,7 @@ mod tests {
         {
             assert_eq!(written(plain), format!("'{plain}'"));
         }
+        assert!(written("0.0000000000000001").contains("REPLACE"));
         assert!(!written(&format!("{}1.50", "[".repeat(100_000))).contains("REPLACE"));
     }
 

@@ -10,10 +10,12 @@ use flott_connector_base::mirror::{Mirror, MirrorClient, Origin};
 use flott_connector_base::retry::Stop;
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
+use flott_dataflow::notices;
 use flott_schema::{Error, Result};
 use flott_types::Column;
 use flott_types::held::Net;
 
+use super::state::Phase;
 use super::tables::{Link, Tables};
 use crate::plan::conversion::{Filtered, hashes, retained};
 
@@ -25,7 +27,10 @@ const GATHERED_ROWS_MAX: usize = 500_000;
 /// A target with transactions gets a step of a backlog once it has so many rows, in all and for each table.
 const STEP_ROWS: usize = 16_000;
 const STEP_ROWS_OF_TABLE: usize = 250;
-const FETCHED_KEYS_MAX: usize = 1000;
+const FETCHED_KEYS_MAX: usize = 250;
+/// Lookups delay all tables. If they would take longer than this, and than a snapshot at that rate, it takes their place.
+const LOOKUP_PATIENCE: Duration = Duration::from_secs(1);
+const SNAPSHOT_ROWS_PER_SECOND: u64 = 200_000;
 /// Changes wait for half as long as the last write took, so a backlog is written in ever larger steps.
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
 
@@ -115,24 +120,32 @@ impl Applier {
                 let changed =
                     Vec::from_iter(links.keys().copied().zip(&each).filter(|(at, _)| may_share_keys(*at)));
                 let mut found = survivors(tables, target, &changed, source.inspector)?;
-                if let Some(log) = source.log.filter(|_| found.iter().any(|rows| !rows.is_empty())) {
+                if let Some(log) = source.log.filter(|_| !found.rows.is_empty()) {
                     // A commit is in the log before queries see it.
                     source.inspector.await_visible(&log.progress()?, source.stop)?;
                     found = survivors(tables, target, &changed, source.inspector)?;
                 }
                 for rows in
-                    ordered(each, tables.is_stream)?.iter().chain(&found).filter(|rows| !rows.is_empty())
+                    ordered(each, tables.is_stream)?.iter().chain(&found.rows).filter(|rows| !rows.is_empty())
                 {
                     for (_, work) in works.iter().filter(|(own, _)| *own == target) {
                         work.touch(&hashes(rows, &layout.key)?);
                     }
                     self.client()?.write(&layout, rows, Origin::Log)?;
                 }
-                Ok(())
+                Ok(found.too_slow)
             };
-            write().map_err(|error: Error| {
+            let too_slow = write().map_err(|error: Error| {
                 Failure(links.keys().copied().collect(), error.at(format!("writing '{}'", layout.name)))
             })?;
+            for at in too_slow {
+                notices::say(&format!(
+                    "table '{}': looking up its deleted keys takes too long, so the job reads it again; \
+                     give its 'primary-keys' an index",
+                    tables.links[at].state.source.name
+                ));
+                tables.reread(at, false);
+            }
             for (at, batches) in links {
                 tables.links[at].state.rows += batches.iter().map(|rows| rows.len() as u64).sum::<u64>();
             }
@@ -179,6 +192,13 @@ fn ordered(shards: Vec<ChangeBatch>, is_stream: bool) -> Result<Vec<ChangeBatch>
     part(true).chain(part(false)).collect()
 }
 
+#[derive(Default)]
+struct Survivors {
+    rows: Vec<ChangeBatch>,
+    /// The links in which not all keys were looked up.
+    too_slow: Vec<usize>,
+}
+
 /// The rows that remain for the keys which the `changed` links have deleted: in other shards, or in the same table if
 /// its server lets that key repeat. `UPDATE t SET k = k + 1` adds each key before it deletes it.
 fn survivors(
@@ -186,8 +206,8 @@ fn survivors(
     target: usize,
     changed: &[(usize, &ChangeBatch)],
     source: &dyn Inspector,
-) -> Result<Vec<ChangeBatch>> {
-    let (mut deletes, mut found) = (Vec::new(), Vec::new());
+) -> Result<Survivors> {
+    let (mut deletes, mut found) = (Vec::new(), Survivors::default());
     for (at, rows) in changed {
         let key = &tables.targets[target].layout.key;
         let last = if tables.is_stream { Net::default().last_rows(rows, key)? } else { (*rows).clone() };
@@ -195,7 +215,7 @@ fn survivors(
         deletes.extend((!rows.is_empty()).then_some((*at, rows)));
     }
     let shards = tables.links.iter().enumerate().take_while(|_| !deletes.is_empty());
-    for (own, Link { conversion, .. }) in
+    for (own, Link { conversion, state, .. }) in
         shards.filter(|(_, link)| link.target == target && !tables.skips(link))
     {
         let is_rival = |at: usize| {
@@ -213,10 +233,22 @@ fn survivors(
             Vec::from_iter(key.iter().map(|(at, name)| Column::new(name, layout.columns[*at].ty.clone())));
         let keys =
             ChangeBatch::new(rows.len(), key.iter().map(|(at, _)| rows.columns()[*at].clone()).collect())?;
+        let (began, patience) =
+            (Instant::now(), Duration::from_secs(conversion.rows / SNAPSHOT_ROWS_PER_SECOND));
         for first in (0..keys.len()).step_by(FETCHED_KEYS_MAX) {
+            // A snapshot that started anew each time would never end.
+            if first > 0
+                && state.phase == Phase::Following
+                && began.elapsed().mul_f64((keys.len() - first) as f64 / first as f64)
+                    > patience.max(LOOKUP_PATIENCE)
+            {
+                found.too_slow.push(own);
+                break;
+            }
             let some = keys.slice(first, FETCHED_KEYS_MAX.min(keys.len() - first));
             let rows = source.fetch(&conversion.source.name, &conversion.columns, &columns, &some)?;
-            found.push(Net::default().last_rows(&conversion.apply(&rows, Filtered::Dropped)?, &layout.key)?);
+            let rows = Net::default().last_rows(&conversion.apply(&rows, Filtered::Dropped)?, &layout.key)?;
+            found.rows.extend(Some(rows).filter(|rows| !rows.is_empty()));
         }
     }
     Ok(found)

@@ -21,7 +21,7 @@ use super::tables::{Link, Target, link_name, now_ms};
 use crate::definition::{Behavior, Change, MARK, Policy};
 use crate::plan::conversion::Conversion;
 use crate::plan::drift::{self, Drift};
-use crate::plan::evolve::{Evolution, Steps};
+use crate::plan::evolve::{Evolution, Steps, can_retype};
 use crate::plan::{self, Plan, Wanted};
 
 /// Between two looks at a catalog that has a digest, and at one whose DDL is in the log.
@@ -165,9 +165,7 @@ impl Session<'_> {
                 let may_drop = pipeline.policy.allows(Change::DropTable)
                     && !pipeline.shares_targets
                     && state.is_some_and(|state| !state.keeps_rows);
-                let needs_rebuild = |drift: &Drift| {
-                    drift.needs_rebuild || drift.retypes_key && !self.mirror.traits().retypes_keys
-                };
+                let needs_rebuild = |drift: &Drift| drift.needs_rebuild || !can_retype(&*self.mirror, drift);
                 let is_rebuilt = may_drop
                     && marks.len() == 1
                     && own.clone().any(|(_, drift)| drift.as_ref().is_some_and(needs_rebuild));
@@ -289,11 +287,12 @@ impl Session<'_> {
         outlook: &mut Outlook,
     ) -> Result<Target> {
         let (pipeline, name) = (&*self.task.pipeline, &wanted.name);
-        let former = self
-            .former_targets
-            .extract_if(.., |(own, _)| own == name)
-            .last()
-            .filter(|_| outlook.comment.is_some());
+        let former = self.former_targets.extract_if(.., |(own, _)| own == name).last();
+        if self.tables.is_stream && former.is_some() {
+            // Its readers may still have the rows of the table that had this name.
+            outlook.comment = outlook.marks.first().cloned();
+        }
+        let former = former.filter(|_| outlook.comment.is_some());
         let is_foreign = state.is_none()
             && former.is_none()
             && outlook.comment.as_ref().is_some_and(|comment| !outlook.marks.contains(comment));
@@ -442,6 +441,7 @@ impl Session<'_> {
         let cause = match outlook.and_then(|outlook| outlook.steps.reread.clone()) {
             _ if has_new_rule => Some("its transform has changed".into()),
             _ if is_replaced => Some("another table has taken its name".into()),
+            _ if drift.has_new_index && changes.is_none() => Some("its key was rebuilt".into()),
             _ if drift.needs_reread || is_outdated || drift.dropped.iter().any(is_kept) => {
                 changes.clone().or(Some("ALTER TABLE has rewritten it".into()))
             }
@@ -479,7 +479,9 @@ impl Session<'_> {
             own.state.last_change = Some((now_ms(), changes));
         }
         self.tables.links.push(own);
-        cause.into_iter().for_each(|cause| self.reread(at, cause, has_new_rule || is_replaced));
+        cause
+            .into_iter()
+            .for_each(|cause| self.reread(at, cause, has_new_rule || is_replaced || drift.respells_key));
         Ok(())
     }
 
@@ -499,6 +501,7 @@ impl Session<'_> {
                 && !self.former_targets.contains(&(target.clone(), true)) =>
             {
                 let client = self.applier.client()?;
+                client.clear(&Layout { name: target.clone(), columns: Vec::new(), key: Vec::new() })?;
                 if client.describe(target)?.is_some() {
                     client
                         .alter(target, &Ddl::DropTable)

@@ -1,6 +1,7 @@
 //! What has happened to a table of the source between two looks at the catalog, and whether the log has all of it.
 
 use flott_cdc::follow::{SourceColumn, SourceTable};
+use flott_types::Type;
 
 use super::types::keeps_text;
 
@@ -17,7 +18,11 @@ pub struct Drift {
     pub needs_reread: bool,
     /// Whether no `ALTER` of a copy may lead to the new table.
     pub needs_rebuild: bool,
-    pub retypes_key: bool,
+    /// The old and the new type of each column that has another, and whether it is in the key.
+    pub retyped: Vec<(Type, Type, bool)>,
+    /// Whether messages have other keys than those that were sent for the same rows.
+    pub respells_key: bool,
+    pub has_new_index: bool,
 }
 
 /// Without ids, a column that has another name in the same place is taken to be renamed. The table is read again anyway.
@@ -41,7 +46,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
         drift.note("put another table in its place".into(), true);
     }
     for (at, column) in new.columns.iter().enumerate() {
-        let name = &column.field.name;
+        let (name, is_key) = (&column.field.name, new.key.contains(&at));
         let Some(before) = predecessor(old, new, at) else {
             added += 1;
             let is_replacement = old.columns.iter().any(|own| own.field.name == *name);
@@ -53,6 +58,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
         if before.field.name != *name {
             drift.note(format!("renamed '{}' to '{name}'", before.field.name), true);
             drift.renamed.push((before.field.name.clone(), name.clone()));
+            drift.respells_key |= is_key;
         }
         let has_new_values = is_rewritten && before.version != column.version;
         if (&before.field.ty, &before.field.native, &before.logged)
@@ -67,7 +73,8 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
                 format!("made '{name}' {ty}"),
                 has_new_values || !keeps_text(&before.field.ty, &column.field.ty),
             );
-            drift.retypes_key |= new.key.contains(&at) && before.field.ty != column.field.ty;
+            drift.retyped.push((before.field.ty.clone(), column.field.ty.clone(), is_key));
+            drift.respells_key |= is_key && !keeps_text(&before.field.ty, &column.field.ty);
             drift.harmless.push(name.clone());
             drift.needs_rebuild |= old.id != new.id;
         } else {
@@ -86,11 +93,12 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
     };
     if key(old) != key(new) && drift.renamed.is_empty() {
         drift.note("given it another key".into(), true);
-        drift.needs_rebuild = true;
+        (drift.needs_rebuild, drift.respells_key) = (true, true);
     } else if old.id == new.id
         && old.key_index.as_ref().is_some_and(|own| Some(own) != new.key_index.as_ref())
     {
-        drift.note("rebuilt its key".into(), true);
+        // It may be mere maintenance, which must not stop a job that takes no migrations.
+        (drift.has_new_index, drift.needs_reread) = (true, true);
     }
     drift
 }

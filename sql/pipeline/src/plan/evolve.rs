@@ -6,6 +6,7 @@ use flott_types::{Column, Type};
 use serde::{Deserialize, Serialize};
 
 use super::Wanted;
+use super::drift::Drift;
 use super::types::{grows_exactly, holds, wider};
 use crate::definition::{Change, MARK, Policy};
 
@@ -59,6 +60,20 @@ impl Steps {
         let written = self.layout.columns.iter().map(|column| column.name.clone()).collect();
         Known { columns: wanted.columns.clone(), key: wanted.key.clone(), written }
     }
+}
+
+/// Whether the target's columns can follow all types that have changed. Otherwise only a new table can.
+pub fn can_retype(mirror: &dyn Mirror, drift: &Drift) -> bool {
+    drift.retyped.iter().all(|(old, new, is_key)| {
+        let stored = |ty: &Type| mirror.stored(&Field::new("", ty.clone(), ""), usize::from(*is_key)).ok();
+        let Some(((old, _), (new, _))) = stored(old).zip(stored(new)) else { return true };
+        let (traits, is_same) = (mirror.traits(), old.native == new.native);
+        match is_key {
+            true if is_same => mirror.id_form(&[old]) == mirror.id_form(&[new]),
+            true => traits.retypes_keys && mirror.retypes(&old.ty, &new.ty),
+            false => is_same || traits.retypes_values,
+        }
+    })
 }
 
 impl Evolution<'_> {
@@ -138,6 +153,7 @@ impl Evolution<'_> {
         let mut known = self.known.cloned();
         self.rename(&mut found, known.as_mut(), steps);
         self.check_key(&found, known.as_ref())?;
+        self.check_ids(&found)?;
         for field in &self.wanted.columns {
             let before =
                 known.as_ref().and_then(|known| known.columns.iter().find(|own| own.name == field.name));
@@ -210,6 +226,27 @@ impl Evolution<'_> {
             }
         };
         if found.keys.iter().any(fits) { Ok(()) } else { Err(self.other_key()) }
+    }
+
+    /// A row with another id would stand beside its old self, where no delete finds it.
+    fn check_ids(&self, found: &Described) -> Result<()> {
+        let form = |columns: &[Field], key: &[String]| {
+            // A name does not count where the job knows that it was renamed.
+            let part = |(own, name): (&String, &String)| {
+                let field = columns.iter().find(|field| field.name == *own)?;
+                Some(self.stored(&Field { name: name.clone(), ..field.clone() }).ok()?.0)
+            };
+            self.mirror.id_form(&key.iter().zip(&self.wanted.key).map(part).collect::<Option<Vec<_>>>()?)
+        };
+        let before = self.known.map_or(found.id_form.clone(), |known| form(&known.columns, &known.key));
+        match before.zip(form(&self.wanted.columns, &self.wanted.key)) {
+            Some((before, now)) if before != now => Err(Error::configuration(format!(
+                "the target '{}' has ids that are made of ({before}), and not of ({now})",
+                self.wanted.name
+            ))
+            .with_remedy("drop it: the job then creates it anew")),
+            _ => Ok(()),
+        }
     }
 
     fn other_key(&self) -> Error {

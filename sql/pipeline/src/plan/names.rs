@@ -44,6 +44,16 @@ pub fn as_name(expr: &ast::Expr) -> Option<&str> {
     }
 }
 
+/// The type to cast a column to, if it is held as text.
+fn suggested_cast(Field { ty, native, .. }: &Field) -> Option<&'static str> {
+    let found = HELD_AS_TEXT.iter().find(|(start, _)| native.starts_with(start));
+    found.filter(|_| *ty == Type::String && !native.ends_with("[]")).map(|(_, cast)| *cast)
+}
+
+pub fn is_long_number(field: &Field) -> bool {
+    suggested_cast(field) == Some(NUMBER)
+}
+
 impl Names<'_> {
     fn resolve(&mut self, name: &str) -> Result<Expr> {
         let (table, names) = (self.table, self.table.columns.iter().map(|column| &*column.field.name));
@@ -68,16 +78,14 @@ impl Names<'_> {
         })
     }
 
-    /// Of a column that is held as text: its native type, and one to cast it to.
-    fn held_as_text(&self, value: &Expr) -> Option<(&str, &'static str)> {
-        let (ExprKind::Column(at), Type::String) = (&value.kind, &value.ty) else { return None };
-        let native = Some(&*self.table.columns[*at].field.native).filter(|native| !native.ends_with("[]"))?;
-        HELD_AS_TEXT.iter().find(|(start, _)| native.starts_with(start)).map(|(_, cast)| (native, *cast))
+    fn field_of(&self, value: &Expr) -> Option<&Field> {
+        let ExprKind::Column(at) = value.kind else { return None };
+        Some(&self.table.columns[at].field)
     }
 
     fn column(&mut self, name: &str) -> Result<Expr> {
         let (takes_text, value) = (std::mem::take(&mut self.takes_text), self.resolve(name)?);
-        match self.held_as_text(&value) {
+        match self.field_of(&value).and_then(|field| Some((&field.native, suggested_cast(field)?))) {
             Some((native, cast)) if !takes_text => {
                 Err(Error::unsupported(format!("'{name}' is {native}, which no type of SQL holds"))
                     .with_remedy(format!("choose one, as in CAST({name} AS {cast})")))
@@ -86,15 +94,15 @@ impl Names<'_> {
         }
     }
 
-    fn is_long_number(&mut self, expr: &ast::Expr) -> bool {
+    fn names_long_number(&mut self, expr: &ast::Expr) -> bool {
         let value = as_name(expr).and_then(|name| self.resolve(name).ok());
-        value.and_then(|value| Some(self.held_as_text(&value)?.1)) == Some(NUMBER)
+        value.is_some_and(|value| self.field_of(&value).is_some_and(is_long_number))
     }
 
     /// Compares exactly, whatever the number of digits.
     fn compare(&mut self, one: &ast::Expr, operator: &str, other: &ast::Expr) -> Result<Expr> {
         let mut numeral = |expr: &ast::Expr| {
-            self.takes_text = self.is_long_number(expr);
+            self.takes_text = self.names_long_number(expr);
             match bind(expr, self)? {
                 value if value.ty.is_numeric() || matches!(value.ty, Type::String | Type::Null) => {
                     value.cast(&Type::String)
@@ -117,15 +125,15 @@ impl Scope for Names<'_> {
                 return Ok(None);
             }
             ast::Expr::BinaryOp { left, op: op @ (Eq | NotEq | Lt | LtEq | Gt | GtEq), right }
-                if self.is_long_number(left) || self.is_long_number(right) =>
+                if self.names_long_number(left) || self.names_long_number(right) =>
             {
                 (self.compare(left, &op.to_string(), right)?, false)
             }
-            ast::Expr::Between { expr, negated, low, high } if self.is_long_number(expr) => {
+            ast::Expr::Between { expr, negated, low, high } if self.names_long_number(expr) => {
                 let bounds = vec![self.compare(expr, ">=", low)?, self.compare(expr, "<=", high)?];
                 (Expr::call("AND", bounds)?, *negated)
             }
-            ast::Expr::InList { expr, list, negated } if self.is_long_number(expr) => {
+            ast::Expr::InList { expr, list, negated } if self.names_long_number(expr) => {
                 let each =
                     list.iter().map(|item| self.compare(expr, "=", item)).collect::<Result<Vec<_>>>()?;
                 (Expr::call("OR", [each, vec![Expr::boolean(false)]].concat())?, *negated)

@@ -10,7 +10,7 @@ use flott_schema::{Error, Result};
 use flott_syntax::parse_expr;
 use flott_types::{Type, ZoneId};
 
-use super::names::{Names, as_name, position};
+use super::names::{Names, as_name, is_long_number, position};
 use crate::definition::{Item, Text, Transform};
 
 /// Joins the key of merged tables, whose own keys may repeat each other.
@@ -72,6 +72,10 @@ impl Shape {
                 ))));
             }
             shape.filter = Some(condition);
+        }
+        // Earlier builds compared such values as text, so their tables are read again.
+        if !is_plain && shape.read.iter().any(|at| is_long_number(&table.columns[*at].field)) {
+            shape.rule = stable_hash(&(shape.rule, "numerals"));
         }
         match (key, projection) {
             (Some(text), _) => shape.choose_key(table, text).map_err(|error| text.locate(error))?,

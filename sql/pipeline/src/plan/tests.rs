@@ -35,7 +35,7 @@ fn steps(more: &str, old: &str, new: &str) -> (String, bool) {
     };
     let known = first.steps(None).unwrap().known(&before);
     let found =
-        Described { columns: before.columns.clone(), keys: vec![before.key.clone()], comment: String::new() };
+        Described { columns: before.columns.clone(), keys: vec![before.key.clone()], ..Described::default() };
     let steps = Evolution { wanted: &now, known: Some(&known), renamed: &renamed, ..first }
         .steps(Some(found))
         .unwrap();

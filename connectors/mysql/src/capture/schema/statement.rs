@@ -72,7 +72,7 @@ pub enum Alteration {
         is_generated: bool,
     },
     Drop(String),
-    /// Or a constraint of that name.
+    /// An index or a constraint is dropped, or loses this name.
     DropIndex(String),
     RenameColumn(String, String),
     RenameTable(TableName),
@@ -319,7 +319,9 @@ impl Scope<'_> {
             words.eat("IF EXISTS");
             let (old, _) = (words.name()?, words.eat("TO"));
             Alteration::RenameColumn(old, words.name()?)
-        } else if words.eat_any(&["RENAME INDEX", "RENAME KEY", "ALTER"]) {
+        } else if words.eat_any(&["RENAME INDEX", "RENAME KEY"]) {
+            return Some(Vec::from_iter(words.name().map(Alteration::DropIndex)));
+        } else if words.eat("ALTER") {
             return Some(Vec::new());
         } else if words.eat_any(&["RENAME TO", "RENAME AS", "RENAME"]) {
             Alteration::RenameTable(self.table(&mut words)?)

@@ -78,6 +78,7 @@ fn a_dropped_index_is_named() {
     for (text, index) in [
         ("ALTER TABLE t DROP PRIMARY KEY", "PRIMARY"),
         ("ALTER TABLE t DROP KEY IF EXISTS `k`, DROP FOREIGN KEY f", "k"),
+        ("ALTER TABLE t RENAME INDEX k TO other", "k"),
         ("drop index k on shop.t algorithm = inplace", "k"),
     ] {
         assert_eq!(
