@@ -51,7 +51,7 @@ fn a_narrowed_column_ends_the_job() {
 fn a_widening_ends_a_job_that_reads_the_text_of_the_column() {
     let Some(database) = both().last() else { return };
     database.run("CREATE TABLE t (id INT NOT NULL, v TIME); INSERT INTO t VALUES (1, '10:00')");
-    let mut job = job::start(&database, COLUMNS, "");
+    let mut job = job::start(&database, &format!("{COLUMNS}, PRIMARY KEY (id) NOT ENFORCED"), "");
     job.wait_for_lines(1);
     database.run("ALTER TABLE t MODIFY v TIME(3)");
     fails(&mut job, &["from time to time(3)", "no unique index keeps the declared PRIMARY KEY"]);

@@ -163,6 +163,24 @@ fn a_snapshot_does_not_resume_in_another_order_of_its_key() {
 }
 
 #[test]
+fn a_snapshot_resumes_after_a_grant_on_its_key() {
+    let Some(db) = database::postgres() else { return };
+    create(&db, 50_000);
+    db.run("ALTER TABLE t ALTER id TYPE numeric(9)");
+    let proxy = Proxy::to(db.address);
+    proxy.limit(SLOW);
+    let mut script = Script::start(&summing(&db.through(proxy.address()), ""));
+    wait_for_changes(&mut script, 3);
+    script.wait_for_checkpoint();
+    script.kill();
+    db.run("GRANT SELECT (id) ON t TO PUBLIC");
+    script.restore_as(&summing(&db, ""));
+    script.eventually(sums, db.value(SUMS));
+    db.run("DELETE FROM t WHERE id = 1");
+    script.eventually(sums, db.value(SUMS));
+}
+
+#[test]
 fn a_declared_key_without_an_index_is_warned_of() {
     let Some(db) = database::postgres() else { return };
     create(&db, 1);

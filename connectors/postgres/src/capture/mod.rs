@@ -22,6 +22,7 @@ mod key;
 mod layout;
 mod log;
 mod options;
+mod order;
 pub mod pgoutput;
 mod progress;
 mod publication;

@@ -53,6 +53,9 @@ pub fn read(session: &Session<'_>, control: &mut Connection, catalog: &Catalog) 
     let (capture, mut tables) = (session.capture, Vec::new());
     for (position, table) in capture.output.progress().tables.into_iter().enumerate() {
         if table.chunks.as_ref().is_some_and(|chunks| !chunks.is_read()) {
+            if let Some(found) = catalog.tables.get(&table.oid) {
+                super::order::check(control, &table, found)?;
+            }
             tables.push(Unread::new(session, control, catalog, position, table)?);
         }
     }

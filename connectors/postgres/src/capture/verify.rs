@@ -11,11 +11,10 @@ use flott_connector_base::retry::transient;
 use flott_dataflow::notices;
 use flott_schema::{Error, Result};
 
-use super::catalog::{Catalog, Found, row};
+use super::catalog::{Catalog, row};
 use super::changes::Changes;
 use super::chunks::Chunks;
 use super::fingerprint::{self, Kind, Suspicion};
-use super::key::Order;
 use super::layout::Columns;
 use super::options::{Capture, Settings, scan_position};
 use super::pgoutput::{self, Message, Parser};
@@ -36,26 +35,6 @@ struct Need {
     has_lost_rows: bool,
     rereads: bool,
     loses_digest: bool,
-}
-
-/// The chunks that were read are ranges of the key, and would have other rows in another order.
-fn check_order(table: &Captured, found: &Found, now: &Fingerprint) -> Result<()> {
-    let version = |print: &Fingerprint, name: &str| {
-        print.columns.iter().find(|column| column.attribute.name == name).map(|column| column.version)
-    };
-    let is_altered = |(name, order): &(String, Order)| {
-        let before = table.fingerprint.as_ref().and_then(|before| version(before, name));
-        *order == Order::Server && before.is_some() && before != version(now, name)
-    };
-    let is_divided = table.chunks.as_ref().is_some_and(|chunks| !chunks.bounds().is_empty());
-    if is_divided && (!found.orders_as(&table.key) || table.key.parts.iter().any(is_altered)) {
-        return Err(Error::configuration(format!(
-            "the key of '{}' was altered during its snapshot, and may have another collation now",
-            table.name
-        ))
-        .with_remedy(START_ANEW));
-    }
-    Ok(())
 }
 
 /// The result of a look at the catalog.
@@ -85,7 +64,7 @@ impl Look {
             let Some(at) = scan_position(&capture.tables, &table.scan, position) else { continue };
             let (scan, before) = (&capture.tables[at], table.fingerprint.as_ref());
             if let Some(found) = catalog.tables.get(&table.oid) {
-                check_order(table, found, now)?;
+                super::order::check(control, table, found)?;
             }
             // The job keeps the rows of tables that it no longer reads.
             let is_read = |other: &Captured| !other.is_left_out() && catalog.tables.contains_key(&other.oid);
