@@ -133,7 +133,8 @@ impl PreparedJob {
         let result = match role {
             ProcessRole::Embedded => {
                 log::start_embedded();
-                let Start::Run(finish_mark) = state_folder::start(&configuration)? else {
+                let Start::Run(finish_mark) = state_folder::start(&configuration, &program.graph.name)?
+                else {
                     return finished_earlier(&program);
                 };
                 let affordable =

@@ -112,11 +112,11 @@ pub enum Start {
     Finished,
 }
 
-pub fn start(configuration: &Configuration) -> Result<Start> {
+pub fn start(configuration: &Configuration, job: &str) -> Result<Start> {
     let Some(folder) = configuration.text(FINISH_KEY).and(configuration.text(KEY)) else {
         return Ok(Start::Run(None));
     };
-    let mark = finish::begin(Path::new(folder)).map_err(|error| Error::io(folder, error))?;
+    let mark = finish::begin(Path::new(folder), job).map_err(|error| Error::io(folder, error))?;
     Ok(mark.map_or(Start::Finished, |mark| Start::Run(Some(mark))))
 }
 

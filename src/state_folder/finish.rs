@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Written by the job's coordinator.
+/// Written by the job's coordinator. It holds the job's name.
 const FINISHED: &str = "finished";
 /// The mark of a killed command, until a job of a later one has taken it.
 const INHERITED: &str = "finished-earlier";
@@ -27,11 +27,14 @@ pub fn is_inherited(folder: &Path) -> io::Result<bool> {
 }
 
 /// A job starts. Returns the file to write when it has finished, or nothing if it has already.
-pub fn begin(folder: &Path) -> io::Result<Option<PathBuf>> {
-    if existed(std::fs::rename(folder.join(INHERITED), folder.join(FINISHED)))? {
-        return Ok(None);
+pub fn begin(folder: &Path, job: &str) -> io::Result<Option<PathBuf>> {
+    let (inherited, mark) = (folder.join(INHERITED), folder.join(FINISHED));
+    // A kill may have left the file empty.
+    if is_inherited(folder)? && [job.as_bytes(), b""].contains(&&*std::fs::read(&inherited)?) {
+        return std::fs::rename(inherited, mark).map(|()| None);
     }
-    forget(folder).map(|()| Some(folder.join(FINISHED)))
+    existed(std::fs::remove_file(inherited))?;
+    forget(folder).map(|()| Some(mark))
 }
 
 pub fn forget(folder: &Path) -> io::Result<()> {

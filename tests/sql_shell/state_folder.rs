@@ -51,3 +51,14 @@ fn a_program_that_is_killed_after_its_job_goes_on_behind_it() {
     };
     assert_eq!([rows_after("kill -9 $$", 1), rows_after("exit 2", 2), rows_after("true", 0)], [1, 1, 2]);
 }
+
+#[test]
+fn another_job_is_not_taken_for_the_finished_one() {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["first", "second"] {
+        let script = format!("\"$0\" sql -D pipeline.name={name} -e \"$1\" && kill -9 $$");
+        let mut command = flott(&["run", "--state", "state", "/bin/sh", "-c", &script]);
+        run(command.arg(flott_path()).arg(INSERT).current_dir(&folder));
+    }
+    assert_eq!(rows_in(folder.path()), 2);
+}

@@ -36,7 +36,7 @@ pub struct CoordinatorOptions {
     /// Path or URI of the default checkpoint folder. With workers on several hosts, all workers and
     /// coordinators must be able to reach it.
     pub checkpoint_directory: String,
-    /// For an embedded cluster: a file to create when its job has finished, before the job's checkpoints are deleted.
+    /// For an embedded cluster: a file that gets the name of its job when that has finished, before the job's checkpoints are deleted.
     pub finish_mark: Option<PathBuf>,
     /// Whether this coordinator may still make decisions.
     pub fence: Fence,

@@ -269,7 +269,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         for record in changed.into_iter().filter_map(|job| self.state.job(job)) {
             if record.state() == JobState::Finished
                 && let Some(mark) = &self.options.finish_mark
-                && let Err(error) = std::fs::write(mark, "")
+                && let Err(error) = std::fs::write(mark, &record.spec().graph.name)
             {
                 tracing::warn!("{}: {error}; a kill now makes the job start over", mark.display());
             }
