@@ -118,7 +118,7 @@ fn many_deletes_of_a_declared_key_without_an_index_are_not_all_looked_up() {
     pipeline.start();
     pipeline.wait_for("tables: 1 following");
     source.run("UPDATE t SET id = id + 100000 WHERE id < 16000");
-    pipeline.wait_for("give its 'primary-keys' an index");
+    pipeline.wait_for("if its 'primary-keys' have no index");
     pipeline.await_equal("t");
 }
 

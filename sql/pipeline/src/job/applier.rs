@@ -141,7 +141,7 @@ impl Applier {
             for at in too_slow {
                 notices::say(&format!(
                     "table '{}': looking up its deleted keys takes too long, so the job reads it again; \
-                     give its 'primary-keys' an index",
+                     if its 'primary-keys' have no index, give them one",
                     tables.links[at].state.source.name
                 ));
                 tables.reread(at, false);

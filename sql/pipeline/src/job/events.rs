@@ -59,7 +59,7 @@ impl Session<'_> {
                     .as_ref()
                     .is_some_and(|own| own.name.to_lowercase() == name.to_lowercase()) =>
             {
-                ("its key was dropped and added again".into(), true)
+                ("the index of its key was replaced or renamed".into(), true)
             }
             Event::Emptied(cause) if policy.behavior == Behavior::Exception => {
                 return Err(refusal(&source.name, cause));

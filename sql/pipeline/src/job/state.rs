@@ -1,6 +1,6 @@
-//! What checkpoints hold. Each change of these types needs a new version, and an upgrade from the old one.
+//! What checkpoints hold: the state, then a list with the index of each link's key. Older checkpoints end before the list.
 //!
-//! The index of each link's key follows the state. Older checkpoints end before that list.
+//! Each change of the state's types needs a new version, and an upgrade from the old one.
 
 use std::sync::Arc;
 

@@ -18,11 +18,18 @@ pub struct Drift {
     pub needs_reread: bool,
     /// Whether no `ALTER` of a copy may lead to the new table.
     pub needs_rebuild: bool,
-    /// The old and the new type of each column that has another, and whether it is in the key.
-    pub retyped: Vec<(Type, Type, bool)>,
+    pub retyped: Vec<Retyped>,
     /// Whether messages have other keys than those that were sent for the same rows.
     pub respells_key: bool,
     pub has_new_index: bool,
+}
+
+/// A column that has another type.
+#[derive(Debug, PartialEq)]
+pub struct Retyped {
+    pub old: Type,
+    pub new: Type,
+    pub is_key: bool,
 }
 
 /// Without ids, a column that has another name in the same place is taken to be renamed. The table is read again anyway.
@@ -73,7 +80,11 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
                 format!("made '{name}' {ty}"),
                 has_new_values || !keeps_text(&before.field.ty, &column.field.ty),
             );
-            drift.retyped.push((before.field.ty.clone(), column.field.ty.clone(), is_key));
+            drift.retyped.push(Retyped {
+                old: before.field.ty.clone(),
+                new: column.field.ty.clone(),
+                is_key,
+            });
             drift.respells_key |= is_key && !keeps_text(&before.field.ty, &column.field.ty);
             drift.harmless.push(name.clone());
             drift.needs_rebuild |= old.id != new.id;

@@ -6,7 +6,7 @@ use flott_types::{Column, Type};
 use serde::{Deserialize, Serialize};
 
 use super::Wanted;
-use super::drift::Drift;
+use super::drift::{Drift, Retyped};
 use super::types::{grows_exactly, holds, wider};
 use crate::definition::{Change, MARK, Policy};
 
@@ -64,7 +64,7 @@ impl Steps {
 
 /// Whether the target's columns can follow all types that have changed. Otherwise only a new table can.
 pub fn can_retype(mirror: &dyn Mirror, drift: &Drift) -> bool {
-    drift.retyped.iter().all(|(old, new, is_key)| {
+    drift.retyped.iter().all(|Retyped { old, new, is_key }| {
         let stored = |ty: &Type| mirror.stored(&Field::new("", ty.clone(), ""), usize::from(*is_key)).ok();
         let Some(((old, _), (new, _))) = stored(old).zip(stored(new)) else { return true };
         let (traits, is_same) = (mirror.traits(), old.native == new.native);
