@@ -190,3 +190,22 @@ fn a_topic_loses_the_values_of_a_column_that_is_dropped_and_later_added() {
     source.run("ALTER TABLE t ADD a INT");
     pipeline.await_equal("t");
 }
+
+#[test]
+fn a_table_that_is_replaced_while_the_job_reads_the_catalog_keeps_no_old_row() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (2)");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    // Of the two queries for a table's fingerprint, only the second reads this catalog.
+    let mut session = source.session();
+    session.try_rows("BEGIN; LOCK TABLE pg_range").unwrap();
+    let waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() \
+                   AND wait_event_type = 'Lock' AND query LIKE 'WITH RECURSIVE tree %'";
+    source.run("ALTER TABLE t ALTER id SET DEFAULT 0; INSERT INTO t VALUES (3)");
+    eventually(|| source.value(waiting), "1");
+    let swap = "DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (2), (4); COMMIT";
+    session.try_rows(swap).unwrap();
+    pipeline.await_rows("t", "id", &[2, 4]);
+}

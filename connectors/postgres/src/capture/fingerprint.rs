@@ -99,6 +99,8 @@ pub fn read(
             parts,
         });
     }
+    // A table that was dropped between the two queries would seem to have lost its partitions.
+    all.retain(|_, table| !table.files.is_empty() || !table.columns.is_empty());
     Ok(all)
 }
 
