@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use arrow_array::BooleanArray;
 use flott_connector_base::columns::{Builder, Cells, picked};
 use flott_connector_base::json::{Json, JsonSettings, Numbers};
 use flott_connector_base::mirror::{
@@ -20,7 +21,7 @@ use crate::definition::Block;
 
 const TOPIC_CHARS_MAX: usize = 249;
 
-/// Takes rows of a key, a value and a topic. It waits under backpressure.
+/// Takes rows of a key, a value, a topic, and whether all its partitions get them. It waits under backpressure.
 pub type Outlet = Arc<dyn Fn(ChangeBatch) -> Result<()> + Send + Sync>;
 
 /// The options of the sink.
@@ -29,6 +30,8 @@ pub struct Topics {
     /// By the name of each table.
     mapped: BTreeMap<String, String>,
     is_canal: bool,
+    /// Whether the rows of a table are spread over the partitions.
+    is_hashed: bool,
     table: TableInfo,
 }
 
@@ -63,7 +66,7 @@ impl Topics {
         let table = TableInfo {
             name: "kafka".into(),
             columns: ["key", "value"].map(|name| Column::new(name, Type::String)).into(),
-            metadata: vec![Column::new("topic", Type::String)],
+            metadata: vec![Column::new("topic", Type::String), Column::new("all-partitions", Type::Boolean)],
             options: properties.chain(own.map(|(key, value)| (key.into(), value.into()))).collect(),
             ..TableInfo::default()
         };
@@ -72,6 +75,7 @@ impl Topics {
             mapped: mapped.unwrap_or_default(),
             is_canal: block.choice("value.format", &[("debezium-json", false), ("canal-json", true)])?
                 == Some(true),
+            is_hashed: partitioner == Some("default"),
             table,
         })
     }
@@ -129,13 +133,19 @@ impl Mirror for Stream {
 struct Messages([Builder; 2]);
 
 impl Stream {
-    fn send(&self, table: &Layout, Messages([mut keys, mut values]): Messages) -> Result<()> {
+    fn send(
+        &self,
+        table: &Layout,
+        Messages([mut keys, mut values]): Messages,
+        is_for_all: bool,
+    ) -> Result<()> {
         let (rows, topic, mut topics) =
             (keys.len(), self.topics.topic(&table.name), Builder::new(&Type::String));
         (0..rows).for_each(|_| topics.text(&topic));
         let outlet =
             self.outlet.as_ref().ok_or_else(|| Error::internal("a topic is written outside a job"))?;
-        outlet(ChangeBatch::new(rows, vec![keys.finish()?, values.finish()?, topics.finish()?])?)
+        let for_all = Arc::new(BooleanArray::from(vec![is_for_all; rows]));
+        outlet(ChangeBatch::new(rows, vec![keys.finish()?, values.finish()?, topics.finish()?, for_all])?)
     }
 
     /// What follows the rows and the operation in each message.
@@ -228,7 +238,7 @@ impl MirrorClient for Stream {
             messages.0[0].text(&text);
             next = new.unwrap_or(next) + 1;
         }
-        self.send(table, messages)
+        self.send(table, messages, false)
     }
 
     fn clear(&mut self, table: &Layout) -> Result<()> {
@@ -240,6 +250,6 @@ impl MirrorClient for Stream {
         let mut messages = Messages::default();
         messages.0[0].text("{}");
         messages.0[1].text(&format!("{head}{}", self.ending(table)));
-        self.send(table, messages)
+        self.send(table, messages, self.topics.is_hashed)
     }
 }

@@ -13,6 +13,7 @@ pub struct ProducerRecord {
     /// Where each name and each value ends; `None`: there is no value.
     headers: Vec<(usize, Option<usize>)>,
     partition: Option<i32>,
+    is_for_all_partitions: bool,
     timestamp_ms: Option<i64>,
 }
 
@@ -32,7 +33,7 @@ impl ProducerRecord {
         }
         self.header_bytes.clear();
         self.headers.clear();
-        self.partition = None;
+        (self.partition, self.is_for_all_partitions) = (None, false);
         self.timestamp_ms = None;
     }
 
@@ -110,6 +111,16 @@ impl ProducerRecord {
     /// Chooses the partition.
     pub fn set_partition(&mut self, partition: Option<i32>) {
         self.partition = partition;
+    }
+
+    /// Sends a copy to each partition that the topic has.
+    #[doc(hidden)]
+    pub fn set_for_all_partitions(&mut self, is_for_all: bool) {
+        self.is_for_all_partitions = is_for_all;
+    }
+
+    pub(crate) fn is_for_all_partitions(&self) -> bool {
+        self.is_for_all_partitions
     }
 
     /// The timestamp in epoch milliseconds; `None` means the record's timestamp, or else the time of writing.

@@ -237,6 +237,7 @@ enum Metadata {
     Offset,
     Timestamp,
     Headers,
+    AllPartitions,
 }
 
 impl Metadata {
@@ -256,6 +257,7 @@ impl Metadata {
                 let fits = matches!(ty, Type::Map(key, value) if **key == Type::String && matches!(**value, Type::Bytes | Type::String));
                 (Metadata::Headers, fits, "MAP<STRING, BYTES>")
             }
+            "all-partitions" => (Metadata::AllPartitions, *ty == Type::Boolean, "BOOLEAN"),
             _ => return Ok(None),
         };
         match fits {

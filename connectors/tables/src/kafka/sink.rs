@@ -51,7 +51,7 @@ fn exchange(table: &Table) -> Result<Vec<KeyColumn>> {
 
 impl Writing {
     pub fn new(table: Table) -> Result<Self> {
-        check_metadata(&table.info, &["topic", "timestamp", "headers"])?;
+        check_metadata(&table.info, &["topic", "timestamp", "headers", "all-partitions"])?;
         if table.guarantee == DeliveryGuarantee::ExactlyOnce && table.transaction_prefix.is_empty() {
             return Err(Error::configuration(
                 "'exactly-once' needs a 'sink.transactional-id-prefix' that no other sink uses",
@@ -173,6 +173,7 @@ impl Serializer {
                         message.add_header(names.text(at), (!values.is_null(at)).then(|| values.bytes(at)))
                     });
                 }
+                (Some(Metadata::AllPartitions), _) => message.set_for_all_partitions(cells.word(row) != 0),
                 _ => {
                     let (instant, precision) = match cells.ty {
                         Type::Timestamp(precision) => {

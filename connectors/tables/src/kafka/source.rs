@@ -213,7 +213,7 @@ fn push_metadata(kind: Metadata, message: &Message<'_>, zone: ZoneId, column: &m
         (Metadata::Partition, _) => column.integer(message.partition.into())?,
         (Metadata::Offset, _) => column.integer(message.offset)?,
         (Metadata::Timestamp, Some(ms)) => column.instant_ms(ms, zone)?,
-        (Metadata::Timestamp, None) => column.null(),
+        (Metadata::Timestamp, None) | (Metadata::AllPartitions, _) => column.null(),
         (Metadata::Headers, _) => {
             for (name, value) in message.headers.iter() {
                 column.children[0].text(name);

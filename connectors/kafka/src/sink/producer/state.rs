@@ -155,10 +155,7 @@ impl State {
         if self.topics.get(self.last).is_none_or(|topic| *topic.name != *message.topic()) {
             self.last = self.topic(message.topic());
         }
-        let (pack_bytes, pack_messages) = (self.limits.pack_bytes, self.limits.pack_messages);
-        let takes = |last: &Waiting| {
-            !last.is_closed && last.pack.len_bytes() + len <= pack_bytes && last.pack.count() < pack_messages
-        };
+        let takes = self.takes(len);
         let topic = &mut self.topics[self.last];
         let at = match topic.place(message, &self.limits.partitioner) {
             Destination::Partition(at) => at,
@@ -172,7 +169,27 @@ impl State {
             Destination::Nowhere => return Err(Refused::of(message).because(Code::UnknownPartition, "")),
         };
         topic.missing_since = None;
-        let partition = &mut topic.partitions[at];
+        match message.is_for_all_partitions() {
+            true => (0..topic.partitions.len()).for_each(|at| self.append(at, message, timestamp_ms, now)),
+            false => self.append(at, message, timestamp_ms, now),
+        }
+        Ok(Sent::Queued)
+    }
+
+    /// Whether a pack has room for a message of this size.
+    #[inline]
+    fn takes(&self, len: usize) -> impl Fn(&Waiting) -> bool + use<> {
+        let (pack_bytes, pack_messages) = (self.limits.pack_bytes, self.limits.pack_messages);
+        move |last| {
+            !last.is_closed && last.pack.len_bytes() + len <= pack_bytes && last.pack.count() < pack_messages
+        }
+    }
+
+    /// To a partition of the last topic.
+    #[inline]
+    fn append(&mut self, at: usize, message: &ProducerRecord, timestamp_ms: i64, now: Instant) {
+        let len = message.len_bytes();
+        let (takes, partition) = (self.takes(len), &mut self.topics[self.last].partitions[at]);
         if !partition.packs.back().is_some_and(takes) {
             // Behind a backlog it will fill like its predecessor, and growing would copy it repeatedly.
             let expected = partition.packs.back().map_or(0, |last| last.pack.len_bytes() + len.min(1024));
@@ -199,7 +216,6 @@ impl State {
             self.waiting_bytes += last.pack.len_bytes() - before;
             self.waiting_messages += 1;
         }
-        Ok(Sent::Queued)
     }
 
     #[cold]
