@@ -169,6 +169,8 @@ fn with_ids(table: &Layout, rows: &ChangeBatch) -> Result<ChangeBatch> {
                 Type::String if table.key.len() > 1 => {
                     id += &part.text(row).replace('\\', "\\\\").replace(DELIMITER, "\\_")
                 }
+                // The source takes -0 for the same key.
+                Type::Float | Type::Double if part.float(row) == 0.0 => id += "0.0",
                 Type::Bytes => part.write(row, 'T', &mut id),
                 _ => write_value(part, row, &mut id),
             }
