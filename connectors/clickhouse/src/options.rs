@@ -4,8 +4,17 @@ use flott_connector_base::options::OptionSpec;
 use flott_connector_base::{http, scan, write};
 use flott_types::lookup::LOOKUP_OPTIONS;
 
-pub const GROUPS: [&[OptionSpec]; 8] =
-    [SERVER, TABLE, http::OPTIONS, SINK, write::BAD_ROW_OPTIONS, SCAN, scan::BAD_ROW_OPTIONS, LOOKUP_OPTIONS];
+pub const GROUPS: [&[OptionSpec]; 9] = [
+    SERVER,
+    TABLE,
+    http::OPTIONS,
+    SINK,
+    write::collisions::OPTIONS,
+    write::BAD_ROW_OPTIONS,
+    SCAN,
+    scan::BAD_ROW_OPTIONS,
+    LOOKUP_OPTIONS,
+];
 
 pub const CATALOG: &[OptionSpec] = &[OptionSpec::new(
     "catalog.ignore-primary-key",

@@ -7,11 +7,12 @@ use flott_schema::{Error, Result};
 use flott_types::lookup::LOOKUP_OPTIONS;
 use flott_types::{Column, Type};
 
-pub const GROUPS: [&[OptionSpec]; 8] = [
+pub const GROUPS: [&[OptionSpec]; 9] = [
     SERVER,
     http::OPTIONS,
     FORMAT,
     SINK,
+    write::collisions::OPTIONS,
     write::BAD_ROW_OPTIONS,
     SCAN,
     scan::BAD_ROW_OPTIONS,

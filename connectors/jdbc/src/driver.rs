@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use flott_connector_base::columns::{Builder, Cells};
+use flott_connector_base::write::collisions::collision;
 use flott_schema::{Error, Result};
 use flott_types::{Type, ZoneId};
 
@@ -76,6 +77,24 @@ pub trait Connection: Send {
     /// `key` has positions in `fields`, and may have all. Each key occurs once.
     fn upsert(&mut self, table: &Relation, fields: &[Field], key: &[usize], rows: Values<'_>) -> Result<()>;
 
+    /// As `upsert`, but it fails with [`other_spelling`] if a key finds a row that spells it differently.
+    #[doc(hidden)]
+    fn upsert_as_spelled(
+        &mut self,
+        table: &Relation,
+        fields: &[Field],
+        key: &[usize],
+        rows: Values<'_>,
+    ) -> Result<()> {
+        self.upsert(table, fields, key, rows)
+    }
+
+    /// Whether a time with too many digits is rounded. Otherwise they are cut off.
+    #[doc(hidden)]
+    fn rounds_times(&self) -> bool {
+        true
+    }
+
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()>;
 
     /// Says that the caller alters the tables itself, so writes need not check their types each time.
@@ -112,6 +131,13 @@ pub trait Connection: Send {
 
     /// The server's clock, in milliseconds since 1970.
     fn now_ms(&mut self) -> Result<i64>;
+}
+
+/// `columns` are those of the key whose collation takes different texts for one.
+#[doc(hidden)]
+pub fn other_spelling(columns: &[&Field], remedy: &str) -> Error {
+    let names = Vec::from_iter(columns.iter().map(|field| &*field.column.name)).join("' or '");
+    collision(&format!("the column '{names}' ignores case, accents or trailing spaces"), remedy)
 }
 
 /// A row of a result.

@@ -15,6 +15,8 @@ mod url;
 mod write;
 
 pub use connector::{choose_driver, connector};
+#[doc(hidden)]
+pub use driver::other_spelling;
 pub use driver::{
     Connection, Constraints, Driver, EachRow, Field, Misfit, Relation, Row, Server, ServerColumn, Values,
 };

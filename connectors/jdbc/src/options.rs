@@ -47,7 +47,16 @@ const CATALOG: &[OptionSpec] = &[
 ];
 
 pub fn of_table() -> Vec<&'static [OptionSpec]> {
-    vec![TABLE, LOGIN, SCAN, scan::BAD_ROW_OPTIONS, LOOKUP_OPTIONS, SINK, write::BAD_ROW_OPTIONS]
+    vec![
+        TABLE,
+        LOGIN,
+        SCAN,
+        scan::BAD_ROW_OPTIONS,
+        LOOKUP_OPTIONS,
+        SINK,
+        write::collisions::OPTIONS,
+        write::BAD_ROW_OPTIONS,
+    ]
 }
 
 pub fn of_catalog() -> Vec<&'static [OptionSpec]> {

@@ -309,6 +309,12 @@ pub trait Write {
         None
     }
 
+    /// The sink for a query that has one row for each key. It refuses two keys that its table takes for one.
+    #[doc(hidden)]
+    fn keeping_keys_apart(&self, _order: KeyOrder) -> Option<Box<dyn Write>> {
+        None
+    }
+
     /// A sink for `INSERT OVERWRITE`, whose input ends. It replaces the partitions that get rows, or the whole of a table
     /// without partitions. `fixed` has an entry for each column of `partitioned_by`: an array of one value if `PARTITION`
     /// names it. A partition that is named in full is replaced even by no rows. The rows have all columns.
@@ -322,6 +328,14 @@ pub trait Write {
     fn build_bounded(&self, input: ChangeStream, uid: &str) -> Result<()> {
         self.build(input, uid)
     }
+}
+
+/// How a sink gets the two changes of a row whose key changes.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyOrder {
+    DeletesFirst,
+    Any,
 }
 
 /// When the changes of a key reach a sink. A replay after a failure may pass through other rows than the first attempt.

@@ -154,3 +154,20 @@ fn the_job_of_the_book_runs() {
     script.wait().succeeded();
     assert_eq!(db.row(agree), "1");
 }
+
+#[test]
+fn two_keys_that_the_table_rounds_to_one_are_refused() {
+    let Some(db) = clickhouse::recent() else { return };
+    db.run("CREATE TABLE t (at DateTime, n Int64, v UInt64) ENGINE = ReplacingMergeTree(v) ORDER BY at");
+    let job = |second: &str| {
+        format!(
+            "CREATE TABLE t (`at` TIMESTAMP(3) PRIMARY KEY NOT ENFORCED, n BIGINT) WITH ({});
+             INSERT INTO t SELECT `at`, COUNT(*) FROM (VALUES (TIMESTAMP '2024-01-01 00:00:00.1'),
+               (TIMESTAMP '2024-01-01 00:00:{second}')) v (`at`) GROUP BY `at`",
+            db.options("t")
+        )
+    };
+    warnings(&job("01.1"));
+    assert_eq!(db.rows("SELECT n FROM t FINAL"), ["1", "1"]);
+    fails(&job("00.9"), "the row of another key, since the column 'at' is DateTime");
+}

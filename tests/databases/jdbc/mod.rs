@@ -1,6 +1,7 @@
 //! The connector `jdbc` on PostgreSQL.
 
 mod appends;
+mod collisions;
 mod kit;
 mod login;
 mod neighbours;

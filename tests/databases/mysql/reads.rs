@@ -248,3 +248,14 @@ fn a_value_of_several_packets_goes_both_ways() {
     assert!(table.read("").unwrap() == [text]);
     db.run("DROP TABLE t");
 }
+
+#[test]
+fn a_lookup_finds_a_document_by_the_text_that_a_scan_reads() {
+    for db in both() {
+        db.run(r#"CREATE TABLE t (k JSON, n INT); INSERT INTO t VALUES ('{"é": 1}', 1), ('"a"', 2)"#);
+        assert_eq!(
+            Table::open(&db, "t", "useSSL=false").look_up(&[r#"{"é": 1}"#, "a", r#""a""#]),
+            ["1|0", "2|2"]
+        );
+    }
+}

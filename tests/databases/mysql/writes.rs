@@ -87,6 +87,17 @@ fn a_key_that_changes_its_case_survives_a_late_delete() {
 }
 
 #[test]
+fn a_delete_leaves_a_key_with_other_trailing_spaces() {
+    for db in both() {
+        db.run("CREATE TABLE t (k VARCHAR(9) COLLATE utf8mb4_bin PRIMARY KEY)");
+        let mut table = Table::open(&db, "t", "useSSL=false");
+        table.upsert(1, &["a", "b "]).unwrap();
+        table.delete(1, &["a ", "b "]).unwrap();
+        assert_eq!(table.read("").unwrap(), ["a"]);
+    }
+}
+
+#[test]
 fn a_generated_column_takes_only_null() {
     for db in both() {
         db.run("CREATE TABLE t (id INT PRIMARY KEY, v INT, twice INT AS (2 * v))");
@@ -111,6 +122,13 @@ fn a_delete_finds_the_key_that_the_server_has_rounded() {
             ("CHAR(5)", Type::String, ["a ", "b"]),
             ("VARCHAR(3)", Type::String, ["éa   ", "b"]),
             ("BINARY(4)", Type::String, ["ab", "b"]),
+            ("VARCHAR(3) COLLATE utf8mb4_bin", Type::String, ["éa   ", "b"]),
+            ("DOUBLE(5, 1)", Type::Double, ["-1.27", "7"]),
+            ("DOUBLE(5, 2)", Type::Double, ["0.125", "7"]),
+            ("FLOAT(5, 1)", Type::Double, ["1.27", "7"]),
+            ("SET('a', 'b', 'c')", Type::String, ["c,A,c", "b"]),
+            ("SET('a', 'b')", Type::String, ["", "b"]),
+            ("DATE", Type::String, ["2024-01-01 10:00:00", "2024-01-02"]),
         ] {
             db.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t (k {column} PRIMARY KEY)"));
             let mut table = Table::open(&db, "t", "useSSL=false");

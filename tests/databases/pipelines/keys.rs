@@ -2,6 +2,7 @@
 
 use super::{Pipeline, Target, pair};
 use crate::servers::database::Product;
+use crate::servers::sql::eventually;
 use crate::servers::{clickhouse, iceberg, kafka, search};
 
 const DECLARED: &str = "transform:\n  - source-table: \\.*.t\n    primary-keys: id\n    filter: n > 0";
@@ -173,4 +174,51 @@ fn a_topic_is_cleared_for_a_renamed_key_and_for_another_table() {
     pipeline.wait_for("was dropped or renamed");
     source.run("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (3, 3)");
     pipeline.await_rows("t", "id, n", &["3|3"]);
+}
+
+#[test]
+fn a_target_that_ignores_case_refuses_a_second_spelling_until_it_is_mended() {
+    let Some((source, target)) = Product::Postgres.database().zip(Product::Mysql.database()) else { return };
+    source.run("CREATE TABLE t (id VARCHAR(9) PRIMARY KEY, n INT); INSERT INTO t VALUES ('a', 1)");
+    target.run("CREATE TABLE t (id VARCHAR(9) PRIMARY KEY, n INT)");
+    let mut pipeline = Pipeline::new(&source, &Target::Jdbc(target.clone()), "");
+    pipeline.start();
+    pipeline.await_equal("t");
+    source.run("UPDATE t SET id = 'A'");
+    pipeline.await_equal("t");
+    source.run("INSERT INTO t VALUES ('a', 2)");
+    pipeline.wait_for("the column 'id' ignores case");
+    target.run("ALTER TABLE t MODIFY id VARCHAR(9) COLLATE utf8mb4_0900_bin");
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn each_partition_of_a_hashed_topic_learns_of_a_truncation() {
+    let Some((source, broker)) = Product::Postgres.database().zip(kafka::broker()) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 20)");
+    let topic = broker.topic("hashed", 3);
+    let mut pipeline = Pipeline::new(&source, &Target::Kafka(broker, topic.clone()), EVOLVE);
+    pipeline.edit("  topic:", "  partition.strategy: hash-by-key\n  topic:");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("TRUNCATE t");
+    let ends_with_truncation = |partition| {
+        let last =
+            broker.stored(&topic, "read_committed").into_iter().rfind(|one| one.partition == partition);
+        last.and_then(|one| one.value).is_some_and(|value| value.contains(r#""op":"t""#))
+    };
+    eventually(|| [0, 1, 2].map(ends_with_truncation), [true; 3]);
+}
+
+#[test]
+fn an_index_takes_both_zeroes_for_one_key() {
+    let Some((source, index)) = Product::Postgres.database().zip(search::index()) else { return };
+    source.run("CREATE TABLE t (id float8 PRIMARY KEY, n INT); INSERT INTO t VALUES (0, 1)");
+    let mut pipeline = Pipeline::new(&source, &Target::Search(index), "");
+    pipeline.start();
+    pipeline.await_rows("t", "n", &[1]);
+    source.run("UPDATE t SET id = '-0', n = 2");
+    pipeline.await_rows("t", "n", &[2]);
+    source.run("DELETE FROM t; INSERT INTO t VALUES (1, 3)");
+    pipeline.await_rows("t", "n", &[3]);
 }

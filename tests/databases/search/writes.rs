@@ -111,6 +111,24 @@ fn a_merge_keeps_the_fields_of_other_writers_and_ambiguous_ids_are_reported() {
 }
 
 #[test]
+fn two_keys_with_one_id_are_refused() {
+    let Some(index) = search::index() else { return };
+    let run = |more: &str| {
+        run_sql(&format!(
+            "CREATE TABLE pairs (a STRING, b STRING, PRIMARY KEY (a, b) NOT ENFORCED) WITH ({}{more});
+             INSERT INTO pairs VALUES ('a_b', 'c'), ('a_b', 'c'), ('a', 'b_c')",
+            index.options("elasticsearch-7")
+        ))
+    };
+    run(", 'document-id.key-delimiter' = '|'").succeeded();
+    assert_eq!(index.documents().len(), 2);
+    let ended = run("");
+    assert!(ended.code != Some(0) && ended.stderr.contains(r#"have the document id "a_b_c""#), "{ended:?}");
+    run(", 'sink.on-key-collision' = 'overwrite'").succeeded();
+    assert_eq!(index.documents().len(), 3);
+}
+
+#[test]
 fn two_tables_fill_different_fields_and_rounding_is_reported() {
     let Some(index) = search::index() else { return };
     let options = index.options("opensearch");

@@ -162,6 +162,22 @@ impl Cells {
         }
     }
 
+    /// Appends bytes that identify a key, unless it is null. The column is not nested.
+    #[doc(hidden)]
+    #[inline]
+    pub fn write_identity(&self, row: usize, out: &mut Vec<u8>) {
+        match &self.data {
+            _ if self.is_null(row) => {}
+            Data::Words(words) => out.extend(words[row].to_le_bytes()),
+            Data::Floats(floats) => out.extend((floats[row] + 0.0).to_le_bytes()),
+            Data::Decimals(decimals) => out.extend(decimals[row].to_le_bytes()),
+            _ => {
+                out.extend(self.bytes(row).len().to_le_bytes());
+                out.extend(self.bytes(row));
+            }
+        }
+    }
+
     /// True only if the value equals the one in the row before.
     #[inline]
     pub fn repeats(&self, row: usize) -> bool {

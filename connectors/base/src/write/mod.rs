@@ -2,9 +2,12 @@
 //!
 //! `buffer` decides what a request holds and when it is due. `sender` has retries and bad rows, and `writer` the thread.
 //! `fence` keeps earlier attempts out, and `repair` undoes what a retried request overwrites late.
+//! `collisions` is about two keys that a table takes for one.
 //! A key goes to one task, which has one request in flight. A barrier waits until all earlier rows are written.
 
 mod buffer;
+#[doc(hidden)]
+pub mod collisions;
 #[doc(hidden)]
 pub mod fence;
 mod repair;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use flott_connector_base::options::{Node, Options};
 use flott_connector_base::retry::Retry;
 use flott_connector_base::write::Buffering;
+use flott_connector_base::write::collisions::Collisions;
 use flott_connectors::OnBadRecord;
 use flott_schema::{Error, Result};
 use flott_types::Column;
@@ -46,6 +47,7 @@ pub struct TableWrite {
     pub(super) committing: Committing,
     pub(super) retry: Retry,
     pub(super) on_bad_row: OnBadRecord,
+    pub(super) collisions: Collisions,
     pub(super) node: Node,
 }
 
@@ -92,6 +94,7 @@ impl TableWrite {
             committing: Committing::default(),
             retry: retry(options)?,
             on_bad_row: options.on_bad_row("sink")?,
+            collisions: Collisions::new(options)?,
             node: Node::new(table, options, "sink")?,
         })
     }

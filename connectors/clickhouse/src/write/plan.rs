@@ -1,6 +1,7 @@
 //! Decides what is written to each column, and which changes a table can take. It asks no server.
 
 use flott_schema::{Error, Result};
+use flott_types::Type;
 
 use super::TableWrite;
 use super::block::Layout;
@@ -41,6 +42,8 @@ pub struct Plan {
     pub slots: Vec<Slot>,
     /// Writing a row twice does no harm.
     pub replaces: bool,
+    /// The slots of the key that can store two declared values as one.
+    pub rounded: Vec<usize>,
     /// The refusal of an update or delete, if the table cannot take it.
     pub no_updates: Option<String>,
     pub no_deletes: Option<String>,
@@ -55,6 +58,7 @@ impl Plan {
             layout,
             slots: Vec::new(),
             replaces: false,
+            rounded: Vec::new(),
             no_updates: None,
             no_deletes: None,
             warnings: Vec::new(),
@@ -70,6 +74,17 @@ impl Plan {
         let mut plan = planner.plan;
         plan.layout.has_defaults = plan.slots.iter().any(|slot| slot.takes_default);
         Ok(plan)
+    }
+}
+
+fn rounds(kind: &Kind, declared: &Type) -> bool {
+    match (kind.plain(), declared) {
+        (Kind::DateTime(_), Type::Timestamp(digits) | Type::TimestampLtz(digits)) => *digits > 0,
+        (Kind::DateTime64(kept, _), Type::Timestamp(digits) | Type::TimestampLtz(digits)) => digits > kept,
+        (Kind::Float32, Type::Float) | (Kind::Float64, Type::Float | Type::Double) => false,
+        (Kind::Float32 | Kind::Float64, _) | (Kind::Number(_), Type::Float | Type::Double) => true,
+        (Kind::DateTime(_) | Kind::DateTime64(..), Type::String) => true,
+        _ => false,
     }
 }
 
@@ -219,6 +234,11 @@ impl<'a> Planner<'a> {
         }
         self.check_sharding()?;
         self.plan.replaces = true;
+        let is_rounded = |at: &usize| {
+            let Slot { kind, column, .. } = &self.plan.slots[*at];
+            column.is_some_and(|at| self.write.key.contains(&at) && rounds(kind, &self.write.columns[at].ty))
+        };
+        self.plan.rounded = (0..self.plan.slots.len()).filter(is_rounded).collect();
         let version = self.assign(special.first(), Role::Version);
         // Between partitions, the later of two equal versions need not win.
         let has_version = version.is_some_and(|slot| {

@@ -5,13 +5,15 @@ use std::task::{Context, Poll};
 use std::time::SystemTime;
 
 use flott_connector_base::columns::{Builder, Cells};
-use flott_connector_base::write::{UpsertSink, Writer};
+use flott_connector_base::write::collisions::Collisions;
+use flott_connector_base::write::{UpsertSink, Writer, is_delete};
+use flott_connectors::bad_record::excerpt;
 use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::notices;
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 use flott_types::{Column, Type};
 
 use super::index_name::IndexName;
@@ -23,6 +25,7 @@ pub struct Addressing {
     pub key: Vec<usize>,
     pub delimiter: String,
     pub index: IndexName,
+    pub collisions: Collisions,
 }
 
 /// A sink whose columns end in the address.
@@ -45,7 +48,14 @@ impl Sink<ChangeBatch> for Addressed {
         let (columns, addressing) = (self.sink.columns.clone(), self.addressing.clone());
         let texts = addressing.key.iter().filter(|at| columns[**at].ty == Type::String).count();
         let (writer, fresh) = (self.sink.writer_routed_by(&addressing.key, ctx)?, FreshIds::new()?);
-        Ok(AddressingWriter { writer, columns, addressing, fresh, watches_delimiter: texts > 1 })
+        Ok(AddressingWriter {
+            writer,
+            columns,
+            addressing,
+            fresh,
+            watches_delimiter: texts > 1,
+            has_warned: false,
+        })
     }
 
     fn committer(&self, ctx: &OperatorContext) -> Result<NothingToCommit> {
@@ -58,13 +68,14 @@ pub struct AddressingWriter {
     columns: Vec<Column>,
     addressing: Arc<Addressing>,
     fresh: FreshIds,
-    /// Two texts can trade a delimiter, and so give two keys one id. One warning is enough.
+    /// Two texts can trade a delimiter, and so give two keys one id.
     watches_delimiter: bool,
+    has_warned: bool,
 }
 
 impl AddressingWriter {
     fn addressed(&mut self, rows: &ChangeBatch) -> Result<ChangeBatch> {
-        let Addressing { table, key, delimiter, index } = &*self.addressing;
+        let Addressing { key, delimiter, index, .. } = &*self.addressing;
         let cells = |at: usize| Cells::new(&self.columns[at].ty, &rows.columns()[at]);
         let mut key = key.iter().copied().map(cells).collect::<Result<Vec<_>>>()?;
         let (mut columns, mut built, mut text) =
@@ -80,13 +91,6 @@ impl AddressingWriter {
                 key => write_id(key, row, delimiter, &mut text),
             }
             built.text(&text);
-            if self.watches_delimiter && key.iter().any(|column| column.text(row).contains(delimiter)) {
-                self.watches_delimiter = false;
-                notices::say(&format!(
-                    "a key of table '{table}' contains the delimiter '{delimiter}', so different keys may share a document \
-                     id and overwrite one another; set 'document-id.key-delimiter' to a text that no key contains"
-                ));
-            }
         }
         columns.push(built.finish()?);
         if index.is_dynamic() {
@@ -99,7 +103,49 @@ impl AddressingWriter {
             }
             columns.push(built.finish()?);
         }
-        ChangeBatch::new(rows.len(), columns)?.with_kinds(rows.kinds().clone())
+        let own = rows.columns().len();
+        let rows = ChangeBatch::new(rows.len(), columns)?.with_kinds(rows.kinds().clone())?;
+        if self.watches_delimiter { self.without_collisions(rows, &key, own) } else { Ok(rows) }
+    }
+
+    /// Leaves out the deletes of documents that other keys have written. The address follows the `own` columns.
+    fn without_collisions(&mut self, rows: ChangeBatch, key: &[Cells], own: usize) -> Result<ChangeBatch> {
+        let Addressing { table, delimiter, collisions, .. } = &*self.addressing;
+        let is_ambiguous = |row: usize| {
+            key.iter().all(|part| !part.is_null(row))
+                && key.iter().any(|part| part.text(row).contains(delimiter))
+        };
+        if !(0..rows.len()).any(is_ambiguous) {
+            return Ok(rows);
+        }
+        let remedy = "set 'document-id.key-delimiter' to a text that no key contains";
+        if !std::mem::replace(&mut self.has_warned, true) {
+            notices::say(&format!(
+                "a key of table '{table}' contains the delimiter '{delimiter}', so different keys may share a document \
+                 id and overwrite one another; {remedy}"
+            ));
+        }
+        let Some(mut recent) = collisions.recent() else { return Ok(rows) };
+        let address = rows.columns()[own..].iter().map(|texts| Cells::new(&Type::String, texts));
+        let (address, mut kept) = (address.collect::<Result<Vec<_>>>()?, Vec::new());
+        for row in 0..rows.len() {
+            let is_delete = is_delete(rows.kinds().get(row));
+            let identity = |parts: &[Cells]| {
+                let mut bytes = Vec::new();
+                parts.iter().for_each(|part| part.write_identity(row, &mut bytes));
+                bytes
+            };
+            if !is_ambiguous(row) || recent.admit(&identity(&address), &identity(key), is_delete) {
+                kept.push(row as u32);
+            } else if !is_delete {
+                let id = excerpt(address[0].bytes(row));
+                return Err(Error::configuration(format!(
+                    "two keys of table '{table}' have the document id {id}"
+                ))
+                .with_remedy(format!("{remedy}, and fill a new index")));
+            }
+        }
+        if kept.len() == rows.len() { Ok(rows) } else { rows.take(kept) }
     }
 }
 

@@ -5,12 +5,13 @@ use std::sync::atomic::AtomicUsize;
 
 use flott_connector_base::options::{Node, Options};
 use flott_connector_base::retry::Retry;
+use flott_connector_base::write::collisions::Collisions;
 use flott_connector_base::write::{Buffering, UpsertSink, delivery};
 use flott_connectors::OnBadRecord;
 use flott_dataflow::api::ChangeStream;
 use flott_dataflow::columnar::KeyColumn;
 use flott_schema::{Error, Result};
-use flott_types::connector::{Changelog, Delivery, TableInfo, Write};
+use flott_types::connector::{Changelog, Delivery, KeyOrder, TableInfo, Write};
 use flott_types::{Column, Type};
 
 use super::address::{Addressed, Addressing};
@@ -71,6 +72,8 @@ impl IndexWrite {
             key: table.primary_key.clone(),
             delimiter,
             index,
+            // Flott makes the ids, so no query can mean them to collide.
+            collisions: Collisions::new(options)?.armed(KeyOrder::Any),
         });
         Ok(IndexWrite {
             delivery,

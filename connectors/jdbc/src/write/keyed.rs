@@ -4,12 +4,14 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use flott_connector_base::columns::{Cells, picked};
+use flott_connector_base::write::collisions::{Collisions, collision};
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
 use super::options::TableWrite;
+use super::rounding::Rounding;
 use crate::driver::{Connection, Field, Relation, Values};
 use crate::table::quoted;
 
@@ -18,6 +20,9 @@ pub struct Keyed {
     /// One for each declared column.
     pub fields: Vec<Field>,
     pub key: Vec<usize>,
+    collisions: Collisions,
+    /// One for each column of the key.
+    roundings: Vec<Option<Rounding>>,
 }
 
 impl Keyed {
@@ -42,7 +47,8 @@ impl Keyed {
                 quoted(connection, &relation.schema, &relation.name)
             )));
         }
-        Ok(Keyed { relation, fields, key })
+        let roundings = key.iter().map(|at| Rounding::of(&fields[*at], connection.rounds_times())).collect();
+        Ok(Keyed { relation, fields, key, collisions: write.collisions.clone(), roundings })
     }
 
     /// Its schema and its name.
@@ -70,18 +76,8 @@ impl Keyed {
         key.sort_by_key(|at| &self.fields[*at].column.name);
         let columns = picked(&self.cells(rows)?, &key);
         Ok(move |row: u32| {
-            let (mut bytes, row) = (Vec::new(), row as usize);
-            for column in columns.iter().filter(|column| !column.is_null(row)) {
-                match column.ty {
-                    Type::String | Type::Bytes => {
-                        bytes.extend(column.bytes(row).len().to_le_bytes());
-                        bytes.extend(column.bytes(row));
-                    }
-                    Type::Decimal(..) => bytes.extend(column.decimal(row).to_le_bytes()),
-                    Type::Float | Type::Double => bytes.extend(column.float(row).to_le_bytes()),
-                    _ => bytes.extend(column.word(row).to_le_bytes()),
-                }
-            }
+            let mut bytes = Vec::new();
+            columns.iter().for_each(|column| column.write_identity(row as usize, &mut bytes));
             bytes
         })
     }
@@ -97,6 +93,35 @@ impl Keyed {
         }
     }
 
+    /// The positions whose rows no other key is known to have, if some have one.
+    fn without_collisions(&self, keys: &[Cells], positions: &[u32], is_delete: bool) -> Option<Vec<u32>> {
+        self.roundings.iter().flatten().next()?;
+        let (mut recent, mut stored, mut own) = (self.collisions.recent()?, Vec::new(), Vec::new());
+        let is_admitted = |row: &u32| {
+            stored.clear();
+            own.clear();
+            for (cells, rounding) in keys.iter().zip(&self.roundings) {
+                cells.write_identity(*row as usize, &mut own);
+                match rounding {
+                    Some(rounding) => rounding.write(cells, *row as usize, &mut stored),
+                    None => cells.write_identity(*row as usize, &mut stored),
+                }
+            }
+            recent.admit(&stored, &own, is_delete)
+        };
+        Some(Vec::from_iter(positions.iter().copied().filter(is_admitted)))
+            .filter(|all| all.len() < positions.len())
+    }
+
+    #[cold]
+    fn rounded_alike(&self) -> Error {
+        let rounded = self.key.iter().zip(&self.roundings).filter(|(_, rounding)| rounding.is_some());
+        let describe =
+            |Field { column, ty }: &Field| format!("'{}' is {} and not {ty}", column.name, column.type_name);
+        let columns = Vec::from_iter(rounded.map(|(at, _)| describe(&self.fields[*at]))).join(", or ");
+        collision(&format!("the column {columns}"), "widen it")
+    }
+
     /// Like the others, it takes at least one position.
     pub fn delete(
         &self,
@@ -105,7 +130,10 @@ impl Keyed {
         positions: &[u32],
     ) -> Result<()> {
         let (mut keys, fields) = self.keys(rows, positions)?;
-        connection.delete(&self.relation, &fields, Values { columns: &mut keys, rows: positions })
+        match self.without_collisions(&keys, positions, true).as_deref().unwrap_or(positions) {
+            [] => Ok(()),
+            rows => connection.delete(&self.relation, &fields, Values { columns: &mut keys, rows }),
+        }
     }
 
     pub fn upsert(
@@ -114,9 +142,25 @@ impl Keyed {
         rows: &ChangeBatch,
         positions: &[u32],
     ) -> Result<()> {
-        self.keys(rows, positions)?;
+        self.upsert_before(connection, rows, positions, false)
+    }
+
+    /// If deletes follow, a row that spells a key differently may be among them.
+    pub fn upsert_before(
+        &self,
+        connection: &mut dyn Connection,
+        rows: &ChangeBatch,
+        positions: &[u32],
+        deletes_follow: bool,
+    ) -> Result<()> {
+        if self.without_collisions(&self.keys(rows, positions)?.0, positions, false).is_some() {
+            return Err(self.rounded_alike());
+        }
         let values = Values { columns: &mut self.cells(rows)?, rows: positions };
-        connection.upsert(&self.relation, &self.fields, &self.key, values)
+        match self.collisions.refuses_spellings() && !deletes_follow {
+            true => connection.upsert_as_spelled(&self.relation, &self.fields, &self.key, values),
+            false => connection.upsert(&self.relation, &self.fields, &self.key, values),
+        }
     }
 
     pub fn update(

@@ -10,7 +10,7 @@ use flott_connector_base::mirror::{
 use flott_connector_base::options::Options;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::{ErrorKind, Result};
-use flott_types::connector::Lookup;
+use flott_types::connector::{KeyOrder, Lookup};
 use flott_types::{Type, ZoneId};
 
 use super::TableWrite;
@@ -148,7 +148,8 @@ impl Client {
             let info = declared(table);
             let options = Options::declared(&info.options, options::of_table())?;
             let found = Table::new(&info, &options, &*shared.dialect.driver(), &shared.url)?;
-            Ok((Keyed::find(connection, &TableWrite::new(found, &info, &options)?)?, 0))
+            let write = TableWrite::new(found, &info, &options)?.armed(KeyOrder::DeletesFirst);
+            Ok((Keyed::find(connection, &write)?, 0))
         })?;
         if !std::mem::replace(is_open, true) {
             connection.execute("BEGIN")?;

@@ -5,9 +5,10 @@ use std::time::Duration;
 use flott_connector_base::options::{Node, Options};
 use flott_connector_base::retry::Retry;
 use flott_connector_base::write::Buffering;
+use flott_connector_base::write::collisions::Collisions;
 use flott_connectors::OnBadRecord;
 use flott_schema::Result;
-use flott_types::connector::TableInfo;
+use flott_types::connector::{KeyOrder, TableInfo};
 
 use crate::table::Table;
 
@@ -26,6 +27,7 @@ pub struct TableWrite {
     pub(super) guarantee: Guarantee,
     pub(super) on_bad_row: OnBadRecord,
     pub(super) buffering: Buffering,
+    pub(super) collisions: Collisions,
     pub(super) node: Node,
 }
 
@@ -55,6 +57,11 @@ impl TableWrite {
         {
             return Err(options.invalid("sink.dead-letter.path", "a file"));
         }
-        Ok(TableWrite { table, key: info.primary_key.clone(), guarantee, on_bad_row, buffering, node })
+        let (key, collisions) = (info.primary_key.clone(), Collisions::new(options)?);
+        Ok(TableWrite { table, key, guarantee, on_bad_row, buffering, collisions, node })
+    }
+
+    pub(super) fn armed(&self, order: KeyOrder) -> Self {
+        TableWrite { collisions: self.collisions.armed(order), ..self.clone() }
     }
 }

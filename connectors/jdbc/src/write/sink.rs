@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flott_connector_base::write::{Destination, UpsertSink};
 use flott_dataflow::api::ChangeStream;
 use flott_schema::Result;
-use flott_types::connector::{Changelog, Delivery, Write};
+use flott_types::connector::{Changelog, Delivery, KeyOrder, Write};
 use flott_types::held::JointWrite;
 
 use super::append::AppendSink;
@@ -57,6 +57,10 @@ impl Write for TableWrite {
     fn joint(&self) -> Option<JointWrite> {
         let (group, member) = (self.table.login.clone(), Arc::new(self.clone()));
         Some(JointWrite { group, member, build: super::atomic::build })
+    }
+
+    fn keeping_keys_apart(&self, order: KeyOrder) -> Option<Box<dyn Write>> {
+        Some(Box::new(self.armed(order)))
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {

@@ -141,7 +141,21 @@ impl flott_jdbc::Connection for Session {
     }
 
     fn upsert(&mut self, table: &Relation, fields: &[Field], key: &[usize], rows: Values<'_>) -> Result<()> {
-        writes::upsert(self, table, fields, key, rows)
+        writes::upsert(self, table, fields, (key, false), rows)
+    }
+
+    fn upsert_as_spelled(
+        &mut self,
+        table: &Relation,
+        fields: &[Field],
+        key: &[usize],
+        rows: Values<'_>,
+    ) -> Result<()> {
+        writes::upsert(self, table, fields, (key, true), rows)
+    }
+
+    fn rounds_times(&self) -> bool {
+        !self.client.version().is_mariadb
     }
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {

@@ -49,9 +49,20 @@ impl Style {
 /// Why a value has no literal.
 type Unfit = &'static str;
 
+/// What the server does to the end of a text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Padding {
+    Kept,
+    Trimmed,
+    /// Spaces beyond the length are dropped.
+    Bounded,
+    Zeroes,
+}
+
 pub struct Literal {
     pub column: Description,
     type_name: String,
+    padding: Padding,
     notes: u64,
     purpose: Purpose,
     /// Of the wall clock that stands for an instant. Without one, an instant is written as seconds.
@@ -84,6 +95,7 @@ impl Literal {
                 ("", String::new())
             }
             (Kind::DateTime | Kind::Timestamp, _) => ("CAST(", format!(" AS DATETIME({}))", column.scale)),
+            (Kind::Date, Type::String) => ("CAST(", " AS DATE)".into()),
             (Kind::Time, _) => ("CAST(", format!(" AS TIME({}))", column.scale)),
             _ => ("", String::new()),
         };
@@ -94,6 +106,12 @@ impl Literal {
         Ok(Literal {
             column,
             type_name: server.type_name.clone(),
+            padding: match server.type_name.split('(').next() {
+                Some("char") => Padding::Trimmed,
+                Some("varchar") => Padding::Bounded,
+                Some("binary") => Padding::Zeroes,
+                _ => Padding::Kept,
+            },
             notes: server.type_id,
             purpose,
             zone,
@@ -200,7 +218,10 @@ impl Literal {
                 number if is_integer(kind) && number.fract() != 0.0 => return Err(FRACTION),
                 // The server compares a FLOAT as the DOUBLE that it is exactly.
                 number if kind == Kind::Float && (number as f32).is_finite() => {
-                    text::write_double((number as f32).into(), out)
+                    text::write_double((self.as_stored_number(number) as f32).into(), out)
+                }
+                number if kind == Kind::Double && self.as_stored_number(number) != number => {
+                    text::write_double(self.as_stored_number(number), out)
                 }
                 _ => cells.write(row, ' ', out),
             },
@@ -212,6 +233,12 @@ impl Literal {
     #[inline]
     fn string(&self, text: &str, out: &mut String) -> Result<(), Unfit> {
         let text = &*if self.purpose == Purpose::Delete { self.as_stored(text) } else { text.into() };
+        if let (Kind::Set, Purpose::Delete) = (self.column.kind, self.purpose)
+            && let Some(bits) = self.members(text)
+        {
+            out.push_str(itoa::Buffer::new().format(bits));
+            return Ok(());
+        }
         match self.column.kind {
             // In quotes, it would be compared as a DOUBLE.
             kind if is_number(kind) => match fraction_of_number(text) {
@@ -251,17 +278,39 @@ impl Literal {
         Ok(())
     }
 
-    /// The server drops the spaces that end a `CHAR` or exceed a `VARCHAR`, and pads a `BINARY`.
+    pub fn is_char(&self) -> bool {
+        self.padding == Padding::Trimmed
+    }
+
+    /// The bits of a `SET`, which stores its labels once each, and in its own order.
+    fn members(&self, text: &str) -> Option<u64> {
+        let (labels, given) = (&self.column.labels, text.trim_end_matches(' ').split(','));
+        let place = |given: &str| {
+            let like = || labels.iter().position(|label| label.to_lowercase() == given.to_lowercase());
+            labels.iter().position(|label| label == given).or_else(like)
+        };
+        given.map(|given| 1u64.checked_shl(place(given)? as u32)).try_fold(0, |all, bit| Some(all | bit?))
+    }
+
+    /// A `DOUBLE(M, D)` or `FLOAT(M, D)` rounds the fraction, half to even.
+    fn as_stored_number(&self, number: f64) -> f64 {
+        if self.purpose != Purpose::Delete || self.column.length == 0 || !self.type_name.contains(',') {
+            return number;
+        }
+        let (whole, factor) = (number.floor(), 10f64.powi(self.column.scale.into()));
+        whole + ((number - whole) * factor).round_ties_even() / factor
+    }
+
     fn as_stored<'a>(&self, text: &'a str) -> Cow<'a, str> {
         let (length, trimmed) = (self.column.length as usize, text.trim_end_matches(' '));
-        match self.type_name.split('(').next() {
-            Some("char") => trimmed.into(),
-            Some("varchar") => {
+        match self.padding {
+            Padding::Trimmed => trimmed.into(),
+            Padding::Bounded => {
                 let end = text.char_indices().nth(length).map_or(text.len(), |(end, _)| end);
                 text[..end.max(trimmed.len())].into()
             }
-            Some("binary") => (text.to_string() + &"\0".repeat(length.saturating_sub(text.len()))).into(),
-            _ => text.into(),
+            Padding::Zeroes => (text.to_string() + &"\0".repeat(length.saturating_sub(text.len()))).into(),
+            Padding::Kept => text.into(),
         }
     }
 

@@ -79,6 +79,8 @@ fn equality(session: &mut Session, from: &str, field: &Field, key: &str) -> Resu
         (Kind::Timestamp, Type::TimestampLtz(_)) if session.client.fixed_offset().is_none() => {
             format!("UNIX_TIMESTAMP({column}) = {key}")
         }
+        // The server would take the key for a string within JSON.
+        (Kind::Json, _) => format!("CAST(CONVERT({column} USING utf8mb4) AS BINARY) = {key}"),
         // Only a key in the column's collation uses its index.
         (Kind::Text | Kind::Enum | Kind::Set, _) => match collation(session, from, &column)? {
             Some((charset, collation)) if charset == "utf8mb4" => {

@@ -17,7 +17,7 @@ pub mod notes {
     pub const AUTO_INCREMENT: u64 = 8;
     /// A unique index has a prefix of it, or may have an expression of it.
     pub const PARTLY_UNIQUE: u64 = 16;
-    /// Its collation ignores case or accents.
+    /// Its collation takes different texts for one: it ignores case, accents, control characters or trailing spaces.
     pub const FOLDS: u64 = 32;
     pub const GENERATED: u64 = 64;
 }
@@ -147,7 +147,8 @@ fn server_column(
         _ => (false, None),
     };
     let folds = column.kind == Kind::Text
-        && collation.is_some_and(|name| name.contains("_ci") || name.contains("_ai"));
+        && collation
+            .is_some_and(|name| !["_0900_bin", "_nopad_bin", "binary"].iter().any(|end| name.ends_with(end)));
     let (name, type_name, type_id) =
         (name.into(), type_name.into(), repertoire | if folds { notes::FOLDS } else { 0 });
     ServerColumn { name, type_name, type_id, natural, is_nullable, is_comparable, key_type }

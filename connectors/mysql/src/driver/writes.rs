@@ -1,7 +1,7 @@
 //! Inserts, upserts and deletes, each as few statements with many rows.
 
 use flott_connector_base::columns::Cells;
-use flott_jdbc::{Field, Relation, Values};
+use flott_jdbc::{Field, Relation, Values, other_spelling};
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::Type;
 
@@ -21,6 +21,8 @@ const KEYS_PER_OR: usize = 100;
 /// Room for the protocol's own bytes.
 const MARGIN_BYTES: usize = 64;
 const OUT_OF_RANGE: u16 = 1690;
+/// The greatest `BIGINT`. The server's message quotes the sum that overflows.
+const SPELLING_GUARD: &str = "9223372036854775807";
 const MIXED_COLLATIONS: [u16; 3] = [1267, 1270, 1271];
 
 /// A value that does not fit is an error, whatever the server's default.
@@ -41,7 +43,7 @@ pub fn upsert(
     session: &mut Session,
     table: &Relation,
     fields: &[Field],
-    key: &[usize],
+    (key, is_as_spelled): (&[usize], bool),
     rows: Values<'_>,
 ) -> Result<()> {
     let name = |at: &usize| quote::name(&fields[*at].column.name);
@@ -50,11 +52,22 @@ pub fn upsert(
     let new = |at: &usize| if is_assigned(at) { format!("VALUES({})", name(at)) } else { name(at) };
     let (mut assignments, is_guarded) = (Vec::new(), may_meet_other_row(table, fields, key));
     let mut assigned: Vec<usize> = (0..fields.len()).filter(is_assigned).collect();
-    if let Some(first) = key.first().filter(|_| is_guarded) {
-        // The server updates the row that any unique index finds. If that has another key, the sum overflows.
+    // The server updates the row that any unique index finds. If that has another key, a sum overflows.
+    let mut guards = Vec::new();
+    if is_guarded {
         let same: Vec<String> = key.iter().map(|at| format!("{0} <=> VALUES({0})", name(at))).collect();
-        let (column, same, value) = (name(first), same.join(" AND "), new(first));
-        assignments.push(format!("{column} = IF(~0 + (NOT ({same})) > 0, {value}, {column})"));
+        guards.push(format!("~0 + (NOT ({})) > 0", same.join(" AND ")));
+    }
+    let spelled =
+        Vec::from_iter(key.iter().map(|at| &fields[*at]).filter(|key| is_as_spelled && has_spellings(key)));
+    for name in spelled.iter().map(|field| quote::name(&field.column.name)) {
+        guards.push(format!(
+            "{SPELLING_GUARD} + (CAST({name} AS BINARY) <> CAST(VALUES({name}) AS BINARY)) > 0"
+        ));
+    }
+    if let Some(first) = key.first().filter(|_| !guards.is_empty()) {
+        let (column, guards, value) = (name(first), guards.join(" AND "), new(first));
+        assignments.push(format!("{column} = IF({guards}, {value}, {column})"));
         assigned.retain(|at| at != first);
     } else if assigned.is_empty() {
         assigned.extend(key.first());
@@ -63,6 +76,11 @@ pub fn upsert(
     let tail = format!(" ON DUPLICATE KEY UPDATE {}", assignments.join(", "));
     insert(session, table, fields, UPSERT_MODES, &tail, rows).map_err(|error| {
         match session.client.error_code() {
+            Some(OUT_OF_RANGE) if error.message().contains(SPELLING_GUARD) => {
+                let is_mariadb = session.client.version().is_mariadb;
+                let collation = if is_mariadb { "utf8mb4_nopad_bin" } else { "utf8mb4_0900_bin" };
+                other_spelling(&spelled, &format!("give it the collation {collation}"))
+            }
             Some(OUT_OF_RANGE) if is_guarded => {
                 Error::bad_input("a row with another key has the same value in a unique index")
             }
@@ -157,13 +175,16 @@ pub fn by_keys(session: &mut Session, head: &str, key: &[Field], keys: Values<'_
                 let (start, has_literal) = (sql.len(), literal.write(cells, row, sql).is_ok());
                 if has_spellings(&key[at]) {
                     let value = start..sql.len();
+                    // An SQL mode makes the server pad a CHAR.
+                    let trim = if literal.is_char() { "RTRIM" } else { "" };
                     sql.extend([
-                        " AND CAST(RTRIM(CONVERT(",
+                        " AND CAST(",
+                        trim,
+                        "(CONVERT(",
                         &names[at],
-                        " USING utf8mb4)) AS BINARY) = RTRIM(",
+                        " USING utf8mb4)) AS BINARY) = ",
                     ]);
                     sql.extend_from_within(value);
-                    sql.push(')');
                 }
                 has_literal
             }))

@@ -92,7 +92,18 @@ impl flott_jdbc::Connection for Session {
 
     fn upsert(&mut self, table: &Relation, fields: &[Field], key: &[usize], rows: Values<'_>) -> Result<()> {
         self.check_types(table, fields)?;
-        self.merge(table, fields, key, rows)
+        self.merge(table, fields, (key, false), rows)
+    }
+
+    fn upsert_as_spelled(
+        &mut self,
+        table: &Relation,
+        fields: &[Field],
+        key: &[usize],
+        rows: Values<'_>,
+    ) -> Result<()> {
+        self.check_types(table, fields)?;
+        self.merge(table, fields, (key, true), rows)
     }
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {

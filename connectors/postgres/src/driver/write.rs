@@ -1,7 +1,7 @@
 //! Sends rows: by `COPY`, or as one array for each column.
 
 use flott_connector_base::columns::{Cells, picked};
-use flott_jdbc::{Field, Relation, ServerColumn, Values};
+use flott_jdbc::{Field, Relation, ServerColumn, Values, other_spelling};
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::Type;
 
@@ -13,6 +13,8 @@ use crate::values::{Kind, text_form};
 
 /// The server parses one piece while the next is written.
 const COPY_PIECE_BYTES: usize = 64 << 10;
+/// The server's message quotes the text that is no boolean.
+const SPELLING_GUARD: &str = "flott: other spelling: ";
 
 impl Session {
     /// Values are sent as the types that the columns had, which may lose digits of the new ones. The description locks the
@@ -21,8 +23,7 @@ impl Session {
         if self.trusts_columns {
             return Ok(());
         }
-        let names = Vec::from_iter(fields.iter().map(|field| quote_name(&field.column.name)));
-        let sql = format!("SELECT {} FROM {}", names.join(", "), quoted(table));
+        let sql = format!("SELECT {} FROM {}", names(fields), quoted(table));
         let found = self.connection.describe(&sql)?;
         let modifiers =
             self.modifiers.entry(sql).or_insert_with(|| found.iter().map(|column| column.2).collect());
@@ -38,7 +39,7 @@ impl Session {
         &mut self,
         table: &Relation,
         fields: &[Field],
-        key: &[usize],
+        (key, is_as_spelled): (&[usize], bool),
         rows: Values<'_>,
     ) -> Result<()> {
         let name = |at: &usize| quote_name(&fields[*at].column.name);
@@ -47,14 +48,31 @@ impl Session {
         let list = |columns: &[usize], item: &dyn Fn(String) -> String| {
             Vec::from_iter(columns.iter().map(name).map(item)).join(", ")
         };
-        let action = match others.is_empty() {
+        let mut action = match others.is_empty() {
             true => "NOTHING".into(),
             false => format!("UPDATE SET {}", list(&others, &|name| format!("{name} = EXCLUDED.{name}"))),
         };
+        let spelled = Vec::from_iter(
+            key.iter().map(|at| &fields[*at]).filter(|key| is_as_spelled && has_spellings(key)),
+        );
+        for (at, name) in spelled.iter().map(|field| quote_name(&field.column.name)).enumerate() {
+            // The cast fails. That of a constant would fail already when the statement is planned.
+            action += &format!(
+                " {} CASE WHEN t.{name}::text COLLATE \"C\" = EXCLUDED.{name}::text THEN true \
+                 ELSE ('{SPELLING_GUARD}' || t.{name}::text)::boolean END",
+                if at == 0 { "WHERE" } else { "AND" }
+            );
+        }
         if !fixed.is_empty() {
             self.remove_renumbered(table, fields, (key, &fixed), &rows)?;
         }
-        self.insert(table, fields, rows, &format!(" ON CONFLICT ({}) DO {action}", list(key, &|name| name)))
+        let ending = format!(" ON CONFLICT ({}) DO {action}", list(key, &|name| name));
+        self.insert(table, fields, rows, &ending).map_err(|error| {
+            match error.message().contains(SPELLING_GUARD) {
+                true => other_spelling(&spelled, "make it text with a deterministic collation"),
+                false => error,
+            }
+        })
     }
 
     /// No update can set the `fixed` identity columns, so a row that has other values there is deleted and inserted.
@@ -89,7 +107,7 @@ impl Session {
         check(fields, &rows)?;
         let (kinds, mut piece) =
             (Vec::from_iter(fields.iter().map(|field| kind(&field.column))), String::new());
-        self.connection.start_copy(&format!("COPY {} FROM STDIN", with_columns(table, fields)))?;
+        self.connection.start_copy(&format!("COPY {} ({}) FROM STDIN", quoted(table), names(fields)))?;
         for row in rows.rows {
             for (kind, values) in kinds.iter().zip(&mut *rows.columns) {
                 write_field(kind, values, *row as usize, self.zone, &mut piece);
@@ -125,10 +143,11 @@ impl Session {
             values.push(format!("c{at}::{ty}"));
         }
         // In the select list, `unnest` does not store its rows first.
-        let (table, values, arrays) = (with_columns(table, fields), values.join(", "), arrays.join(", "));
+        let (table, names, values, arrays) =
+            (quoted(table), names(fields), values.join(", "), arrays.join(", "));
         self.run(
             &format!(
-                "INSERT INTO {table} OVERRIDING SYSTEM VALUE SELECT {values} FROM (SELECT {arrays}) k{ending}"
+                "INSERT INTO {table} AS t ({names}) OVERRIDING SYSTEM VALUE SELECT {values} FROM (SELECT {arrays}) k{ending}"
             ),
             fields,
         )
@@ -274,9 +293,8 @@ fn quoted(table: &Relation) -> String {
     format!("{}.{}", quote_name(&table.schema), quote_name(&table.name))
 }
 
-fn with_columns(table: &Relation, fields: &[Field]) -> String {
-    let names: Vec<String> = fields.iter().map(|field| quote_name(&field.column.name)).collect();
-    format!("{} ({})", quoted(table), names.join(", "))
+fn names(fields: &[Field]) -> String {
+    Vec::from_iter(fields.iter().map(|field| quote_name(&field.column.name))).join(", ")
 }
 
 /// The type without its modifier: a cast to `varchar(3)` cuts text off, where an assignment refuses it.

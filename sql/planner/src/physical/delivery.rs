@@ -13,7 +13,7 @@ use flott_schema::Result;
 use flott_syntax::is_secret_option;
 use flott_table::hold::FormerHold;
 use flott_table::stateful::{Runner, Signature};
-use flott_types::connector::Delivery;
+use flott_types::connector::{Delivery, KeyOrder, Write};
 use flott_types::held::{HeldTable, JointInput, JointWrite, Rules, hold};
 use flott_types::{Type, ZoneId};
 
@@ -171,6 +171,23 @@ impl Plan {
         copies
     }
 
+    /// `None` for rows that are only inserted and may share a key. The table decides which of those replace each other.
+    fn keeping_keys_apart(&self, (at, sink): (usize, &Sink), route: &Route) -> Option<Box<dyn Write>> {
+        let ((node, inputs), key) = (&self.nodes[at], &sink.info.primary_key);
+        let is_unique = self.nodes[inputs[0]].0.keys.iter().any(|own| own.is_within(key));
+        if key.is_empty() || !node.retracts() && !is_unique {
+            return None;
+        }
+        let mut follows_changes = Vec::<bool>::new();
+        for (node, inputs) in &self.nodes[..=at] {
+            let has_changes = matches!(node.step, Step::Scan(_) | Step::Stream(_)) && node.retracts();
+            follows_changes.push(has_changes || inputs.iter().any(|input| follows_changes[*input]));
+        }
+        // The two changes of a key that a source has changed may pass through different tasks.
+        let may_overtake = follows_changes[at] && node.retracts() && !matches!(route, Route::Joint(_));
+        sink.write.keeping_keys_apart(if may_overtake { KeyOrder::Any } else { KeyOrder::DeletesFirst })
+    }
+
     pub(super) fn add_sink(
         &self,
         (at, sink): (usize, &Sink),
@@ -182,6 +199,8 @@ impl Plan {
         let name = |at: &usize| (*at, sink.info.columns[*at].name.clone());
         let check = NotNull(sink.not_null.iter().map(name).collect(), sink.info.name.clone());
         let (route, role, env) = (self.route(at, sink), self.role(at), rows.env());
+        let apart = self.keeping_keys_apart((at, sink), &route);
+        let write = apart.as_deref().unwrap_or(&*sink.write);
         let rows = &match self.sends_letters(at) && !check.0.is_empty() {
             true => self.without_nulls((at, sink), &check, rows, senders),
             false => rows.clone(),
@@ -217,6 +236,7 @@ impl Plan {
             Route::AtOnce => rows,
             Route::Held => hold(&rows, table()),
             Route::Joint(joint) => {
+                let joint = write.joint().unwrap_or(joint);
                 let input = JointInput { member: joint.member.clone(), table: table(), rows };
                 let at = (matches!(role, Role::Carrier(_)), at);
                 match groups.0.iter_mut().find(|group| group.joint.group == joint.group) {
@@ -233,8 +253,8 @@ impl Plan {
         let is_single = sink.info.options.get("sink.parallelism").is_some_and(|tasks| tasks.trim() == "1");
         let rows = if is_single { rows.keep_order(true) } else { rows };
         senders.noting(env, is_sender(&sink.info, "sink"), || match self.is_bounded() {
-            true => sink.write.build_bounded(rows, uid),
-            false => sink.write.build(rows, uid),
+            true => write.build_bounded(rows, uid),
+            false => write.build(rows, uid),
         })
     }
 

@@ -54,8 +54,8 @@ enum Rows {
 enum Statement<'a> {
     Delete,
     Update(&'a str),
-    /// With these columns null.
-    Upsert(&'a [usize]),
+    /// With these columns null, and with whether deletes of the table follow.
+    Upsert(&'a [usize], bool),
 }
 
 impl Passes<'_> {
@@ -79,12 +79,17 @@ impl Passes<'_> {
                 }
             }
         }
+        let shares = &self.work.shares;
+        let deletes_follow = |at: usize| {
+            let is_same = |other: &usize| members[*other].table.name() == members[at].table.name();
+            parents.iter().any(|other| shares[*other].has_deletes && is_same(other))
+        };
         for &at in &order {
             let later = if is_careful { &members[at].forward[..] } else { &[] };
-            self.pass(at, Rows::Upserts, Statement::Upsert(later), later.is_empty())?;
+            self.pass(at, Rows::Upserts, Statement::Upsert(later, deletes_follow(at)), later.is_empty())?;
         }
         for &at in careful.iter().filter(|at| !members[**at].forward.is_empty()) {
-            self.pass(at, Rows::Upserts, Statement::Upsert(&[]), true)?;
+            self.pass(at, Rows::Upserts, Statement::Upsert(&[], deletes_follow(at)), true)?;
             let column =
                 |column: &usize| self.connection.quote_name(&members[at].table.fields[*column].column.name);
             let nulls =
@@ -210,11 +215,18 @@ fn send(
     match statement {
         Statement::Delete => table.delete(connection, rows, positions),
         Statement::Update(assignments) => table.update(connection, assignments, rows, positions),
-        Statement::Upsert([]) => table.upsert(connection, rows, positions),
-        Statement::Upsert(nulls) => {
+        Statement::Upsert([], deletes_follow) => {
+            table.upsert_before(connection, rows, positions, deletes_follow)
+        }
+        Statement::Upsert(nulls, deletes_follow) => {
             let mut columns = rows.columns().to_vec();
             nulls.iter().for_each(|at| columns[*at] = new_null_array(columns[*at].data_type(), rows.len()));
-            table.upsert(connection, &ChangeBatch::new(rows.len(), columns)?, positions)
+            table.upsert_before(
+                connection,
+                &ChangeBatch::new(rows.len(), columns)?,
+                positions,
+                deletes_follow,
+            )
         }
     }
 }
