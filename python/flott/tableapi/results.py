@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from enum import Enum
 from typing import Any
 
-from flott_host.pyflink import Row, RowKind, named_row
+from flott_host.pyflink import Row, RowKind
 
 from ..datastream.common import Refusing
 from ..datastream.streams import CloseableIterator
@@ -27,8 +27,7 @@ WIDTHS = {"BOOLEAN": 6, "TINYINT": 6, "SMALLINT": 6, "INT": 11, "BIGINT": 20, "D
 def with_rows(value: Any, type: Any) -> Any:
     match None if value is None else type["type"]:
         case "ROW":
-            names = [field["name"] for field in type["fields"]]
-            return named_row(names, [with_rows(value[field["name"]], field["fieldType"]) for field in type["fields"]])
+            return Row(*(with_rows(value[field["name"]], field["fieldType"]) for field in type["fields"]))
         case "ARRAY":
             return [with_rows(item, type["elementType"]) for item in value]
         case "MAP":
@@ -79,14 +78,15 @@ class TableResult(Refusing):
     get_table_schema = get_resolved_schema
 
     def collect(self) -> CloseableIterator[Row]:
+        """As in PyFlink, the rows have no names."""
         if self._rows is None:
             self.wait()
             return CloseableIterator(iter([Row(-1)]), lambda: None)
-        changes, names, columns = self._rows.changes(), self._rows.columns, self._rows._planned()["results"]["columns"]
+        changes, columns = self._rows.changes(), self._rows._planned()["results"]["columns"]
 
         def rows() -> Iterator[Row]:
             for kind, values in changes:
-                row = named_row(names, [with_rows(value, column["logicalType"]) for value, column in zip(values, columns, strict=True)])
+                row = Row(*(with_rows(value, column["logicalType"]) for value, column in zip(values, columns, strict=True)))
                 row.set_row_kind(ROW_KINDS[kind])
                 yield row
 
