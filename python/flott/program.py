@@ -14,6 +14,8 @@ from enum import Enum
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
 
+from flott_host.calls import OF_PROGRAM
+
 from .connection import Connection, connect
 from .datastream.common import Configuration, Refusing
 from .errors import Error
@@ -160,7 +162,7 @@ class Program:
         return own
 
     def create_function(self, kind: str, name: str, function: Any) -> None:
-        module = f"flott_function_{hashlib.sha256(name.encode()).hexdigest()[:32]}"
+        module = f"{OF_PROGRAM}{hashlib.sha256(name.encode()).hexdigest()[:32]}"
         text = "from flott.stage.pickles import load_code\nfunction = load_code({!r})\n"
         self.shipment.write(f"{module}.py", lambda: text.format(dump_code(function)).encode())
         self.run(f"CREATE {kind} FUNCTION {name} AS '{module}.function' LANGUAGE PYTHON")

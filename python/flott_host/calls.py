@@ -32,6 +32,8 @@ ANNOTATIONS = {
     datetime.datetime: "TIMESTAMP(6)",
 }
 STREAMS = (collections.abc.Iterator, collections.abc.Iterable, collections.abc.Generator)
+# Begins the name of the module in which a PyFlink program sends a function.
+OF_PROGRAM = "flott_function_"
 BYTES, INT, BOOLEAN = Type("Bytes"), Type("Int"), Type("Boolean")
 
 
@@ -74,6 +76,7 @@ def find(path: str) -> tuple[Declaration, str]:
     module_name, _, name = path.rpartition(".")
     if not module_name:
         raise Refusal(f"'{path}' names no module; write 'module.function'")
+    Row._is_positional = not module_name.startswith(OF_PROGRAM)
     try:
         module = import_module(module_name)
     except ModuleNotFoundError as error:
@@ -108,6 +111,7 @@ class Instance:
 
     def __init__(self, path: str, result: Type, parameters: list[Type], context: FunctionContext, done: list[Any]) -> None:
         found, _ = find(path)
+        self.has_positional_rows = Row._is_positional
         self.kind, self.result, self.parameters, self.done = found.kind, result, parameters, done
         self.target: Any = found.function
         if isinstance(self.target, UserDefinedFunction):
@@ -128,6 +132,11 @@ class Instance:
 
             loop, retrying = Loop(), Retrying(self.function, context.parameters)
             self.call_all = lambda rows: loop.map(retrying, rows, retrying.concurrency, done)
+
+    def answer(self, verb: str, *body: memoryview) -> Any:
+        # The functions of a task share its process.
+        Row._is_positional = self.has_positional_rows
+        return getattr(self, verb)(*body)
 
     def close(self) -> None:
         if isinstance(self.target, UserDefinedFunction):

@@ -71,11 +71,11 @@ class Host:
             self.instances.append(calls.Instance(words[1], result, parameters, self.context, self.done))
             self.send(["ok", str(len(self.instances) - 1)])
         elif verb == "close":
-            self.instances[int(words[0])].close()
+            self.instances[int(words[0])].answer("close")
             sys.stderr.flush()
             self.send(["ok"])
         else:
-            self.send(["ok"], getattr(self.instances[int(words[0])], verb)(body))
+            self.send(["ok"], self.instances[int(words[0])].answer(verb, body))
 
     def serve(self) -> None:
         while request := wire.receive(self.requests):

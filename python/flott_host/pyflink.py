@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from importlib import import_module
 from importlib.machinery import ModuleSpec
+from operator import itemgetter
 from types import ModuleType
 from typing import Any
 
@@ -41,6 +42,8 @@ class Row:
     """Values by position, and by name if they have names."""
 
     _kind = RowKind.INSERT
+    # Set while a function runs that was not sent by a PyFlink program. As in release 0.1.2, its rows are compared without their names.
+    _is_positional = False
 
     def __init__(self, *values: Any, **named: Any) -> None:
         own = self.__dict__
@@ -68,8 +71,8 @@ class Row:
         return named_row, (own["_fields"], own["_values"]), own if len(own) > PLAIN_ROW_SIZE else None
 
     def __contains__(self, value: object) -> bool:
-        """A string is the name of a field, if they have names."""
-        return value in (self._fields if self._fields and isinstance(value, str) else self._values)
+        is_name = isinstance(value, str) and value in self._fields
+        return is_name or (self._is_positional or not self._fields) and value in self._values
 
     def __lt__(self, other: Row) -> bool:
         return bool(self._values < other._values)
@@ -121,18 +124,22 @@ class Row:
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, Row) or self._kind is not other._kind:
             return False
-        # Released functions compare the rows that they get with rows without names.
-        if not self._fields or not other._fields or self._fields == other._fields:
+        if self._is_positional or self._fields == other._fields:
             return bool(self._values == other._values)
-        return self.as_dict() == other.as_dict()
+        return sorted(self._fields) == sorted(other._fields) and in_order_of_names(self) == in_order_of_names(other)
 
     def __hash__(self) -> int:
-        return hash(tuple(self._values))
+        return hash(tuple(self._values if self._is_positional else in_order_of_names(self)))
 
     def __repr__(self) -> str:
         if not self._fields:
             return f"<Row({', '.join(map(repr, self._values))})>"
         return f"Row({', '.join(f'{name}={value!r}' for name, value in self.as_dict().items())})"
+
+
+def in_order_of_names(row: Row) -> list[Any]:
+    """The values, in an order that equal rows share."""
+    return [value for _, value in sorted(zip(row._fields, row._values), key=itemgetter(0))] if row._fields else list(row._values)
 
 
 def with_dicts(value: Any) -> Any:

@@ -18,7 +18,7 @@ from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS
 from flott.tableapi import EnvironmentSettings, StreamTableEnvironment, TableEnvironment, col, lit
-from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf
+from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf, udf
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
 
@@ -269,8 +269,29 @@ def test_rows():
     assert Row(a=1, b=2).get_fields_by_names(["b"]) == [2] and Row(1, 2).get_fields_by_names(["x", "y"]) == [1, 2]
 
 
-def test_what_functions_of_release_0_1_2_may_ask_of_a_row():
-    assert None in Row(a=None) and Row(a=1) == Row(1) and {Row(a=1): 2}[Row(1)] == 2
+def test_equal_rows_are_those_of_pyflink_and_have_one_hash():
+    assert len({Row(a=1, b=2), Row(b=2, a=1)}) == 1
+    assert Row(a=1) != Row(1) != Row(a=1) and None not in Row(a=None)
+
+
+def test_what_functions_of_release_0_1_2_may_ask_of_a_row(con, tmp_path):
+    (tmp_path / "old.py").write_text("""
+from pyflink.common import Row
+from pyflink.table.udf import udf
+KNOWN = {Row("v", None), Row(z="w", y=None)}
+def ask(row):
+    found = ["v" in row, None in row, row in KNOWN, Row("w", None) in KNOWN, row == Row(x="v", y=None), row != Row(a=None, b="v")]
+    return str([at for at, holds in enumerate([*found, "a" in row, "c" not in row]) if not holds])
+ask = udf(ask, result_type="STRING")
+""")
+    con.sql(f"SET 'python.files' = '{tmp_path / 'old.py'}'; CREATE FUNCTION ask AS 'old.ask' LANGUAGE PYTHON")
+    assert con.sql("SELECT ask(CAST(ROW('v', NULL) AS ROW<b STRING, a INT>))").rows() == [("[]",)]
+
+
+def test_the_functions_of_a_program_have_the_rows_of_pyflink(batch):
+    ask = udf(lambda row: ["v" in row, row == Row("v", 1), row == Row(b=1, a="v")], result_type="ARRAY<BOOLEAN>")
+    table = batch.from_elements([(Row(a="v", b=1),)], ["r"]).select(ask(col("r")), col("r"))
+    assert list(table.execute().collect()) == [Row([False, False, True], Row("v", 1))]
 
 
 class Stamp(ds.ProcessFunction):
@@ -361,7 +382,7 @@ def test_a_declared_type_is_applied_where_pyflink_serialises(env):
 def test_a_stream_has_instants(env):
     tables, at = StreamTableEnvironment.create(env), Instant.of_epoch_milli(1500)
     type = Types.ROW_NAMED(["t", "all", "named"], [one := Types.INSTANT(), Types.LIST(one), Types.MAP(Types.STRING(), Types.ROW([one]))])
-    rows = [Row(at, [at, None], {"k": Row(at)}), Row(None, None, None)]
+    rows = [Row(t=at, all=[at, None], named={"k": Row(f0=at)}), Row(t=None, all=None, named=None)]
     once = tables.to_data_stream(tables.from_data_stream(env.from_collection(rows, type)))
     assert list(tables.to_data_stream(tables.from_data_stream(once)).execute_and_collect()) == rows
 
@@ -395,7 +416,8 @@ def test_elements_are_matched_by_name(batch):
         ([(Row(b=1, a="x"),), (Row(a="y", b=2),)], ["r"], [{"r": {"a": "x", "b": 1}}, {"r": {"a": "y", "b": 2}}]),
         ([(1, 2, 3)], ["a"], [{"a": 1, "_2": 2, "_3": 3}]),
     ]
-    found = [[row.as_dict(True) for row in batch.from_elements(rows, schema).execute().collect()] for rows, schema, _ in cases]
+    found = [batch.from_elements(rows, schema).to_pandas() for rows, schema, _ in cases]
+    found = [frame.astype(object).where(frame.notna(), None).to_dict("records") for frame in found]
     assert found == [wanted for *_, wanted in cases]
 
 
