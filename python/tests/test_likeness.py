@@ -4,7 +4,7 @@ import enum
 import sys
 import time
 from collections import namedtuple
-from datetime import datetime
+from datetime import datetime, timedelta, timezone
 from datetime import time as clock
 from decimal import Decimal
 
@@ -239,7 +239,6 @@ class Letter(str, enum.Enum):
 
 def test_the_values_of_a_key_type_are_one_key(env):
     pair = [Types.INT(), Types.DOUBLE()]
-    # The first of each keeps the bytes that it has without a type.
     cases = {
         "long": (Types.LONG(), [1, numpy.int64(1), True]),
         "string": (Types.STRING(), ["a", Letter.A, numpy.str_("a")]),
@@ -248,7 +247,7 @@ def test_the_values_of_a_key_type_are_one_key(env):
         "decimal": (Types.BIG_DEC(), [Decimal(2), 2]),
         "bytes": (Types.PRIMITIVE_ARRAY(Types.BYTE()), [b"a", bytearray(b"a")]),
         "named": (Types.ROW_NAMED(["a", "b"], pair), [Row(a=1, b=2.0), Row(1, 2), Row(b=2, a=True)]),
-        "row": (Types.ROW(pair), [Row(1, None), Row(f0=True, f1=None)]),
+        "row": (Types.ROW(pair), [Row(f0=1, f1=None), Row(1, None), Row(f0=True, f1=None)]),
         "tuple": (Types.TUPLE([Types.LIST(pair[1]), pair[0]]), [([1.0], 2), namedtuple("Pair", "a b")([1], numpy.int32(2))]),
         "mistaken": (Types.INT(), [1.5]),
         "nothing": (Types.INT(), [None]),
@@ -259,6 +258,34 @@ def test_the_values_of_a_key_type_are_one_key(env):
     found = collected(**streams, connected=places.connect(places).key_by(bool, lambda at: min(at, 1), Types.INT()).process(Keys()))
     wanted = {name: {key_bytes(keys[0])} for name, (_, keys) in cases.items()} | {"connected": {b"i0", b"i1"}}
     assert {name: set(map(key_bytes, keys)) for name, keys in found.items()} == wanted
+    # A key of its type keeps the bytes that it has without one.
+    for type, key in [(type, Row(*keys[0]) if name == "row" else keys[0]) for name, (type, keys) in cases.items()]:
+        assert key_bytes(type.key_converter()(key)) == key_bytes(key)
+
+
+class Days(ds.KeyedProcessFunction):
+    def process_element(self, value, ctx):
+        ctx.timer_service().register_event_time_timer(1)
+        yield repr(ctx.get_current_key())
+
+    def on_timer(self, timestamp, ctx):
+        yield repr(ctx.get_current_key())
+
+
+def test_the_current_key_has_the_form_that_was_selected(env):
+    midnight, price = datetime(2020, 1, 1, tzinfo=timezone(timedelta(hours=2))), Decimal("1.50")
+    keys = {"zone": midnight, "decimal": price, "zero": -0.0, "within": ("a", [Row(at=midnight)])}
+    one = env.from_collection([1])
+    keyed = {name: one.key_by(lambda _, key=key: key) for name, key in keys.items()}
+    keyed["typed"] = one.key_by(lambda _: (Row(1, price),), Types.TUPLE([Types.ROW([Types.INT(), Types.BIG_DEC()])]))
+    keyed["numbered"] = one.key_by(Row, Types.ROW([Types.INT()]))
+    keys |= {"typed": (Row(f0=1, f1=price),), "numbered": Row(f0=1)}
+    window = timed(env.from_collection([("a", 1)])).key_by(lambda _: midnight).window(ds.TumblingEventTimeWindows.of(10))
+    both = env.from_collection(["1.50", "1.5"]).key_by(Decimal).process(Keys()).map(str)
+    found = collected(
+        **{name: stream.process(Days()) for name, stream in keyed.items()}, window=window.apply(lambda key, *_: [key.day]), both=both
+    )
+    assert found == {name: [repr(key)] * 2 for name, key in keys.items()} | {"window": [1], "both": ["1.50", "1.5"]}
 
 
 def test_rows():

@@ -308,6 +308,7 @@ class Translation:
             name, is_keyed = self.name(stage.head), stage.route == "key"
             sorts = self.is_batch and stage.head in self.timed and not stage.hides_keys
             chain = Chain(name, stage.link, stage.outputs, is_keyed, stage.table, self.is_batch, sorts, stage.waits, stage.hides_keys)
+            chain.key_type = stage.head.inputs[0].key_type
             clock = [f"{CLOCK} TIMESTAMP(3)"] * stage.has_clock
             result = f"ROW<{', '.join(['tag INT', 'k BYTES', f'{TIME} TIMESTAMP_LTZ(3)', 'v BYTES', *stage.columns, *clock])}>"
             first, *others = (" UNION ALL ".join(queries) for queries in stage.inputs if queries)

@@ -121,15 +121,15 @@ class TypeInformation:
 
         return convert_fields
 
-    def key_converter(self) -> Convert | None:
-        """Makes one key of all values that PyFlink would serialise alike."""
-        inner = [part.key_converter() or (lambda key: key) for part in self.parts]
+    def key_converter(self, is_stored: bool = True) -> Convert | None:
+        """Makes one key of all values that PyFlink would serialise alike. A stored one lacks the names f0, f1 and so on."""
+        inner = [part.key_converter(is_stored) or (lambda key: key) for part in self.parts]
         if self.kind == "ARRAY":
             return lambda key: list(map(inner[0], key)) if isinstance(key, list | tuple) else key
         if not self.names:
             return KEYS.get(self.kind)
         names, is_row, plain = list(self.names), self.kind == "ROW", [PLAIN_KEYS.get(part.kind) for part in self.parts]
-        own_names = [] if self.names == numbered(self.parts) else names
+        own_names = [] if is_stored and self.names == numbered(self.parts) else names
 
         def convert(key: Any) -> Any:
             if type(key) is tuple and not is_row and list(map(type, key)) == plain:

@@ -20,9 +20,9 @@ from ..datastream.typeinfo import Convert, TypeInformation
 from .channel import EVENT_TIMER, UNKEYED, Channel, Request
 from .context import Task
 from .operators import AsyncCalls, Emit, Operator, Ports
-from .pickles import IMMUTABLE, PROTOCOL, ROW_MARK, UNPICKLABLE, Apart, checked, copied, key_bytes, key_of, row_of
+from .pickles import IMMUTABLE, KEY_MARK, PROTOCOL, ROW_MARK, UNPICKLABLE, Apart, checked, copied, has_forms, key_bytes, key_of, row_of
 from .state import ListState, expire
-from .store import NoKey
+from .store import KEY_FORM, NoKey
 from .timers import EXPIRY, MAX_TIME, MIN_TIME
 
 # More rows than this go to the task in the middle of a batch.
@@ -115,6 +115,7 @@ class Chain:
     # Whether rows with keys wait for the end of all inputs, and whether the head must not know of those keys.
     waits: bool = False
     hides_keys: bool = False
+    key_type: TypeInformation | None = None
 
     def start(self, channel: Channel, request: Request, result: Type, parameters: list[Type]) -> RunningChain:
         return RunningChain(self, Task(channel, self.name, request.numbers, request.values(), self.is_batch), result, parameters)
@@ -183,7 +184,9 @@ class Collected:
                 elif type(key) is whole:
                     keys.append(b"i%d" % key)
                 else:
-                    keys.append(key_bytes(as_declared(key) if as_declared else key))
+                    key = as_declared(key) if as_declared else key
+                    keys.append(key_bytes(key))
+                    row = KEY_MARK + dumps((key, row), PROTOCOL) if has_forms(key) else row
             values.append(row)
             times.append(task.time)
             if len(times) >= PENDING_ROWS_MAX:
@@ -202,6 +205,8 @@ class RunningChain:
         self.timer: tuple[int, bytes] | None = None
         self.fired = 0
         task.channel.take_rows = self.take_rows
+        if chain.key_type and chain.key_type.parts:
+            task.as_declared = chain.key_type.key_converter(is_stored=False)
         self.ports, self.inputs = self.open(chain.head, chain.is_keyed and not chain.hides_keys)
         self.waiting = ListState[Any](task.store, "$waiting")
 
@@ -264,8 +269,7 @@ class RunningChain:
         inputs: Iterable[int] = repeat(0) if chain.table else read(INT, reader)
         self.values = chain.table.decode(self.parameters[1:], reader) if chain.table else read(BYTES, reader)
         self.rest, handlers = iter(self.values), self.inputs
-        has_rows = not chain.table and ROW_MARK[0] in map(itemgetter(0), self.values)
-        values = self.rest if chain.table else map(row_of if has_rows else pickle.loads, self.rest)
+        values = self.rest if chain.table else self.decoded(keys)
         if isinstance(chain.head.operator, AsyncCalls):
             rows, self.values = list(zip(times, values, strict=True)), []
             handlers[0](rows)
@@ -281,6 +285,19 @@ class RunningChain:
                 store.key, store.record = key, records[key]
                 handlers[at](value)
         self.values = []
+
+    def decoded(self, keys: list[bytes]) -> Iterator[Any]:
+        """Each row only when its turn has come, so that an error names it."""
+
+        def with_key(key: bytes, stored: bytes) -> Any:
+            if stored[0] == KEY_MARK[0]:
+                self.task.store.records[key][KEY_FORM], stored = pickle.loads(stored[1:])
+            return row_of(stored)
+
+        marks = set(map(itemgetter(0), self.values))
+        if KEY_MARK[0] in marks:
+            return map(with_key, keys, self.rest)
+        return map(row_of if ROW_MARK[0] in marks else pickle.loads, self.rest)
 
     def sorting(self, at: int) -> Emit:
         def wait(value: Any) -> None:

@@ -9,10 +9,11 @@ from flott_host.pyflink import Metrics, Refusal
 
 from ..datastream.common import Refusing, TimeDomain
 from ..datastream.descriptors import StateDescriptor
+from ..datastream.typeinfo import Convert
 from . import state
 from .channel import Channel
-from .pickles import checked, key_of
-from .store import Store
+from .pickles import checked, copied, key_of
+from .store import KEY_FORM, Store
 from .timers import Timers, now_ms
 
 PLAIN: dict[str, type[state.State]] = {"list": state.ListState, "map": state.MapState}
@@ -27,10 +28,16 @@ class Task:
         self.timers = Timers(self.store, is_batch)
         self.time: int | None = None
         self.time_domain = TimeDomain.EVENT_TIME
+        self.as_declared: Convert | None = None
         # Snapshots hold both: the kind of each keyed state, and the entries of each broadcast state.
         self.kinds: dict[str, str]
         self.broadcast: dict[str, dict[Any, Any]]
         self.kinds, self.broadcast = pickle.loads(restored[0]) if restored else ({}, {})
+
+    def current_key(self) -> Any:
+        record = self.store.record
+        key = copied(record[KEY_FORM]) if KEY_FORM in record else key_of(self.store.key)
+        return self.as_declared(key) if self.as_declared else key
 
     def unkeyed(self) -> bytes | None:
         return checked((self.kinds, self.broadcast), "broadcast state") if self.kinds or self.broadcast else None
@@ -124,7 +131,7 @@ class Context(Refusing):
     def get_current_key(self) -> Any:
         if not self._is_keyed:
             raise Refusal("get_current_key needs a key; call key_by directly before this function")
-        return key_of(self._task.store.key)
+        return self._task.current_key()
 
     def time_domain(self) -> TimeDomain:
         return self._task.time_domain

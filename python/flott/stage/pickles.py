@@ -20,6 +20,8 @@ PROTOCOL = 4
 IMMUTABLE = frozenset([str, int, float, bool, bytes, type(None), Decimal, date, datetime])
 # Between stages, a Row may be this mark and a pickle of its pickled names and its values. Naming its class costs more than all that.
 ROW_MARK = b"R"
+# Or this mark and a pickle of its key and the row, if the bytes of the key do not tell its form.
+KEY_MARK = b"K"
 UNPICKLABLE = (pickle.PicklingError, TypeError, AttributeError, RecursionError)
 # Those that any stage so far has named. A later stage may get their values without naming them.
 MAIN_CLASSES: dict[str, type] = {}
@@ -45,6 +47,8 @@ names_of = lru_cache(maxsize=256)(pickle.loads)
 
 def row_of(stored: bytes) -> Any:
     """A value from another stage."""
+    if stored[0] == KEY_MARK[0]:
+        return row_of(pickle.loads(stored[1:])[1])
     if stored[0] != ROW_MARK[0]:
         return pickle.loads(stored)
     names, values = pickle.loads(stored[1:])
@@ -71,6 +75,13 @@ def canonical(key: Any) -> Any:
     if isinstance(key, tuple | list):
         return getattr(key, "_make", type(key))(map(canonical, key))
     return key + 0.0 if type(key) is float else key.astimezone(timezone.utc) if isinstance(key, datetime) and key.tzinfo else key
+
+
+def has_forms(key: Any) -> bool:
+    """Whether `canonical` gives the same for other keys of its type."""
+    if isinstance(key, tuple | list | Row):
+        return any(map(has_forms, key))
+    return isinstance(key, Decimal) or type(key) is float and not key or isinstance(key, datetime) and key.tzinfo is not None
 
 
 def stable_hash(key: Any) -> int:

@@ -15,6 +15,8 @@ from .pickles import UNPICKLABLE, checked, dumps, key_bytes, stable_hash
 Record = dict[Any, Any]
 
 PAGE_ITEMS = 256
+# The slot of the key as its last row had it, if it has several forms. It keeps no record alive.
+KEY_FORM = "$key"
 # The cache is emptied beyond this many records, or once the process has grown by so much.
 CACHED_MAX = 500_000
 GROWTH_BYTES_MAX = 256 << 20
@@ -103,7 +105,7 @@ class Store:
         for key in self.used:
             record = records[key]
             try:
-                add(VALUE, key, b"", dumps(record) if record else b"")
+                add(VALUE, key, b"", dumps(record) if len(record) > (KEY_FORM in record) else b"")
             except UNPICKLABLE:
                 for slot, data in record.items():
                     checked(data, label(slot))

@@ -16,7 +16,7 @@ from ..datastream.windows import SessionWindows, SlidingWindows, TimeWindow, Win
 from .channel import EVENT_TIMER, PROCESSING_TIMER
 from .context import KeyedStateStore, RuntimeContext
 from .operators import Emit, Operator, Ports
-from .pickles import copied, key_of
+from .pickles import copied
 from .state import AggregatingState, ListState, ValueState, clear
 from .timers import MAX_TIME, now_ms
 
@@ -198,7 +198,7 @@ class Windowing:
         if spec.function is None:
             self.ports.emit(contents)
         else:
-            key, elements = [key_of(self.store.key)] if spec.has_key else [], contents if spec.aggregate is None else [contents]
+            key, elements = [self.task.current_key()] if spec.has_key else [], contents if spec.aggregate is None else [contents]
             if hasattr(spec.function, "process"):
                 self.ports.emit_all(spec.function.process(*key, self.context, elements))
             else:
