@@ -288,6 +288,19 @@ def test_the_current_key_has_the_form_that_was_selected(env):
     assert found == {name: [repr(key)] * 2 for name, key in keys.items()} | {"window": [1], "both": ["1.50", "1.5"]}
 
 
+@pytest.mark.parametrize(
+    ("keys", "type", "words"),
+    [
+        ([(Row(a=1, b=2),), (Row(b=2, a=1),)], None, "names in two orders"),
+        ([Row.of_kind(RowKind.DELETE, 1)], None, "of the kind -D"),
+        ([Row.of_kind(RowKind.DELETE, 1)], Types.ROW([Types.INT()]), "of the kind -D"),
+    ],
+)
+def test_rows_that_would_be_keyed_against_their_equality_are_refused(env, keys, type, words):
+    with pytest.raises(flott.Error, match=words):
+        list(env.from_collection(range(len(keys))).key_by(keys.__getitem__, type).process(Keys()).execute_and_collect())
+
+
 def test_rows():
     assert "a" in Row(a=1) and "b" not in Row(a="b") and 1 in Row(1)
     assert Row(a=[Row(x=1)], b={"k": [Row(y=2)]}).as_dict(True) == {"a": [{"x": 1}], "b": {"k": [{"y": 2}]}}

@@ -138,7 +138,12 @@ class TypeInformation:
                 return key
             values = key.get_fields_by_names(names) if isinstance(key, Row) and key.is_named_like(names) else key
             fields = [one(value) for one, value in zip(inner, values, strict=True)]
-            return named_row(own_names, fields) if is_row else tuple(fields)
+            if not is_row:
+                return tuple(fields)
+            row = named_row(own_names, fields)
+            if isinstance(key, Row):
+                row.set_row_kind(key.get_row_kind())
+            return row
 
         return convert
 

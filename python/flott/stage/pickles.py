@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import pickle
 import sys
+from collections.abc import Iterable
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from functools import lru_cache
@@ -12,7 +13,7 @@ from numbers import Number
 from typing import Any
 from zlib import crc32
 
-from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, named_row
+from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, RowKind, named_row
 
 from ..optional import library
 
@@ -71,6 +72,9 @@ def canonical(key: Any) -> Any:
         whole, _, fraction = f"{key:f}".partition(".")
         return Decimal(f"{whole}.{fraction.rstrip('0')}") if key else Decimal(0)
     if isinstance(key, Row):
+        # Stored keys have no kinds, so it would share the state of an insert.
+        if key.get_row_kind() is not RowKind.INSERT:
+            raise Refusal(f"{key!r:.200} is of the kind {key.get_row_kind()}, and cannot be a key; make a new Row or a tuple of its fields")
         return named_row(list(key._fields), list(map(canonical, key)))
     if isinstance(key, tuple | list):
         return getattr(key, "_make", type(key))(map(canonical, key))
@@ -117,6 +121,27 @@ def key_of(stored: bytes) -> Any:
     if stored[:1] == b"s":
         return stored[1:].decode("utf-8", "surrogatepass")
     return int(stored[1:]) if stored[:1] == b"i" else pickle.loads(stored)
+
+
+class NameOrders:
+    """Equal rows whose names are in two orders have other bytes, and stored keys rule out sorting them."""
+
+    def __init__(self) -> None:
+        self.known: dict[tuple[object, ...], list[str]] = {}
+
+    def check_all(self, keys: Iterable[bytes]) -> None:
+        for stored in keys:
+            if stored.startswith(pickle.PROTO) and b"named_row" in stored:
+                self.check(key_of(stored), ())
+
+    def check(self, key: Any, place: tuple[object, ...]) -> None:
+        if not isinstance(key, tuple | list | Row):
+            return
+        names = key._fields if isinstance(key, Row) else []
+        if names and (first := self.known.setdefault((place, frozenset(names)), names)) != names:
+            raise Refusal(f"the keys have names in two orders, {first} and {names}; give key_by a key_type, or keep to one order")
+        for at, part in enumerate(key):
+            self.check(part, (*place, names[at] if at < len(names) else at))
 
 
 class Apart:

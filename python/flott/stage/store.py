@@ -10,7 +10,7 @@ from weakref import WeakSet
 from flott_host.pyflink import Refusal
 
 from .channel import FETCH, VALUE, Channel
-from .pickles import UNPICKLABLE, checked, dumps, key_bytes, stable_hash
+from .pickles import UNPICKLABLE, NameOrders, checked, dumps, key_bytes, stable_hash
 
 Record = dict[Any, Any]
 
@@ -49,6 +49,7 @@ class Store:
         self.record: Record = NoKey()
         self.records: dict[bytes, Record] = {}
         self.used: set[bytes] = set()
+        self.orders = NameOrders()
         self.used_maps: dict[PagedMap, bytes] = {}
         self.views: WeakSet[ListView] = WeakSet()
         # The key, slot and number of each page of a cleared list that a view may still read.
@@ -62,6 +63,7 @@ class Store:
         distinct = set(keys)
         self.used |= distinct
         if missing := list(distinct.difference(self.records)):
+            self.orders.check_all(missing)
             for key in missing:
                 self.channel.add(FETCH, key)
             for key, stored in zip(missing, self.channel.pause(), strict=True):
