@@ -1,12 +1,14 @@
 """Corners in which a job must give what PyFlink 2.3 gives."""
 
 import enum
+import pickle
 import sys
 import time
 from collections import namedtuple
 from datetime import datetime, timedelta, timezone
 from datetime import time as clock
 from decimal import Decimal
+from types import SimpleNamespace
 
 import cloudpickle
 import numpy
@@ -16,7 +18,7 @@ import flott
 from flott import datastream as ds
 from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
-from flott.stage.store import PAGE_ITEMS
+from flott.stage.store import PAGE_ITEMS, PagedMap
 from flott.tableapi import EnvironmentSettings, StreamTableEnvironment, TableEnvironment, col, lit
 from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf, udf
 
@@ -299,6 +301,18 @@ def test_the_current_key_has_the_form_that_was_selected(env):
 def test_rows_that_would_be_keyed_against_their_equality_are_refused(env, keys, type, words):
     with pytest.raises(flott.Error, match=words):
         list(env.from_collection(range(len(keys))).key_by(keys.__getitem__, type).process(Keys()).execute_and_collect())
+
+
+def test_a_long_map_finds_a_row_by_any_order_of_its_names():
+    store = SimpleNamespace(key=b"", cached_items=0, used_maps={})
+    new, stored = PagedMap("new"), PagedMap("stored", {}, 4, 1)
+    for n in range(4 * PAGE_ITEMS):
+        new.put(store, Row(b=n, a=0), None)
+    assert all(Row(a=0, b=n) in new.page_of(store, Row(a=0, b=n)) for n in range(4 * PAGE_ITEMS))
+    # Pages that were split by the given order stay so, also after another snapshot.
+    for paged, values in (stored, lambda n: (n, 0)), (new, lambda n: (0, n)):
+        again = pickle.loads(pickle.dumps(paged))
+        assert all(again.number_of(Row(b=n, a=0)) == paged.number_of(values(n)) for n in range(50))
 
 
 def test_rows():

@@ -13,7 +13,7 @@ from numbers import Number
 from typing import Any
 from zlib import crc32
 
-from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, RowKind, named_row
+from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, RowKind, in_order_of_names, named_row
 
 from ..optional import library
 
@@ -88,14 +88,14 @@ def has_forms(key: Any) -> bool:
     return isinstance(key, Decimal) or type(key) is float and not key or isinstance(key, datetime) and key.tzinfo is not None
 
 
-def stable_hash(key: Any) -> int:
+def stable_hash(key: Any, sorts_names: bool) -> int:
     """Equal for all keys that a dict takes for one, in every process."""
     if isinstance(key, str):
         return crc32(key.encode("utf-8", "surrogatepass"))
     if isinstance(key, Number):
         return crc32(b"%d" % hash(key))
     if isinstance(key, tuple | Row | frozenset):
-        parts = list(map(stable_hash, key))
+        parts = [stable_hash(part, sorts_names) for part in (in_order_of_names(key) if sorts_names and isinstance(key, Row) else key)]
         return crc32(repr(sorted(parts) if isinstance(key, frozenset) else parts).encode())
     return crc32(key_bytes(key))
 

@@ -186,19 +186,21 @@ class ListView:
 class PagedMap:
     """Linear hashing. The first page is a part of the record, and the others are read when a key needs them."""
 
-    def __init__(self, slot: Any, first: dict[Any, Any] | None = None, count: int = 1, size: int = 0) -> None:
+    def __init__(self, slot: Any, first: dict[Any, Any] | None = None, count: int = 1, size: int = 0, sorts_names: bool = False) -> None:
         self.slot, self.count, self.size, self.readers = slot, count, size, 0
         self.first = first or {}
+        # Older snapshots have spread rows over their pages by the given order of their names.
+        self.sorts_names = sorts_names or count == 1
         self.pages: dict[int, dict[Any, Any]] = {}
         self.used: set[int] = set()
         self.has_lost_pages = False
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return PagedMap, (self.slot, self.first, self.count, self.size)
+        return PagedMap, (self.slot, self.first, self.count, self.size, self.sorts_names)
 
     def number_of(self, key: Any) -> int:
         low = 1 << self.count.bit_length() - 1
-        number = stable_hash(key) & 2 * low - 1
+        number = stable_hash(key, self.sorts_names) & 2 * low - 1
         return number if number < self.count else number - low
 
     def stored(self, store: Store, number: int) -> dict[Any, Any]:
