@@ -1,6 +1,7 @@
 """Corners in which a job must give what PyFlink 2.3 gives."""
 
 import enum
+import operator
 import pickle
 import sys
 import time
@@ -8,6 +9,7 @@ from collections import namedtuple
 from datetime import datetime, timedelta, timezone
 from datetime import time as clock
 from decimal import Decimal
+from functools import reduce
 from types import SimpleNamespace
 
 import cloudpickle
@@ -483,6 +485,17 @@ def test_plus_joins_strings(batch):
     assert letters(table.order_by((s + s).desc).select(s)) == "ba"
     with pytest.raises(flott.Error, match="'\\+' cannot be applied to \\(BOOLEAN"):
         table.select(s + s, (i > 0) + i)
+
+
+def test_each_plus_costs_at_most_two_plans(batch, monkeypatch):
+    table, s, i, count = batch.from_elements([("a", 1)], ["s", "i"]), col("s"), col("i"), 8
+    left, right = reduce(operator.add, [i] * count + [s] * count), reduce(lambda rest, one: one + rest, [s] * count)
+    fields = [lit("é😀\n" * 20 + "(é😀" * 20), *[i + i] * count, left, right, *[s.upper_case + s] * count]
+    plans, run = [], batch._program.run
+    monkeypatch.setattr(batch._program, "run", lambda script: plans.append(script) or run(script))
+    sums = table.select(*fields)
+    assert len(plans) <= 2 * plans[0].count("+") + 1
+    assert rows_of(sums)[0][1:] == (*[2] * count, f"{count}{'a' * count}", "a" * count, *["Aa"] * count)
 
 
 class Endless(ds.Source):

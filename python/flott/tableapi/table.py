@@ -52,6 +52,24 @@ def is_of_strings(sign: str, error: Error) -> bool:
     return bool(re.search(rf"'\{sign}' cannot be applied to \((?:[^;]*, )?(?:STRING|CHAR|VARCHAR)\b", str(error).partition("\n")[0]))
 
 
+def pluses(query: str) -> dict[int, int]:
+    """The place of each plus of unknown types, with that of the parenthesis before its left operand."""
+    found, starts = {}, [0]
+    for token in re.finditer(f"{TOKENS}|{re.escape(PLUS)}|[()]", query):
+        if token[0] == PLUS:
+            found[token.start()] = starts[-1]
+        elif token[0] == "(":
+            starts.append(token.start())
+        elif token[0] == ")" and len(starts) > 1:
+            starts.pop()
+    return found
+
+
+def with_sign(query: str, at: int, sign: str) -> str:
+    """Instead of a plus. All other places stay."""
+    return query[:at] + sign.ljust(len(PLUS)) + query[at + len(PLUS) :]
+
+
 class Sorting(NamedTuple):
     """SQL has the order, the offset and the limit in one query."""
 
@@ -103,23 +121,28 @@ class Table(Refusing):
         return self._schema.get_column_names()
 
     def _then(self, query: str) -> Table:
+        # On lines of its own, so that the place of an error does not count the head of the statement.
+        query, undecided = (f"\n{query}", pluses(f"\n{query}")) if PLUS in query else (query, {})
         while True:
             try:
                 return Table(self._env, query)
             except Error as error:
-                if (at := self._plus_of_strings(query) if is_of_strings("+", error) else None) is None:
+                if (at := self._plus_of_strings(query, undecided, error) if is_of_strings("+", error) else None) is None:
                     raise
-                query = f"{query[:at]}||{query[at + len(PLUS) :]}"
+                query = with_sign(query, at, "||")
+                # The planner has accepted those within its left operand.
+                undecided = {own: start for own, start in undecided.items() if not undecided[at] < own <= at}
 
-    def _plus_of_strings(self, query: str) -> int | None:
+    def _plus_of_strings(self, query: str, undecided: dict[int, int], refusal: Error) -> int | None:
         """The place of the plus that the planner has refused. It refuses a product there alike."""
-        for token in re.finditer(f"{TOKENS}|{re.escape(PLUS)}", query):
-            if token[0] == PLUS:
-                try:
-                    Table(self._env, f"{query[: token.start()]}*{query[token.end() :]}")
-                except Error as error:
-                    if is_of_strings("*", error):
-                        return token.start()
+        place = sum(len(line) + 1 for line in query.split("\n")[: (refusal.line or 1) - 1]) + (refusal.column or 1) - 1
+        # The error points at a left operand, which nested sums share.
+        for at in sorted(undecided, key=lambda at: not undecided[at] <= place < at):
+            try:
+                Table(self._env, with_sign(query, at, "*"))
+            except Error as error:
+                if is_of_strings("*", error):
+                    return at
         return None
 
     def _is_valid(self, query: str) -> bool:
