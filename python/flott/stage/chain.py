@@ -11,7 +11,7 @@ from itertools import accumulate, repeat
 from operator import itemgetter, length_hint
 from typing import Any
 
-from flott_host.columns import EPOCH, Type, read, read_batch, write
+from flott_host.columns import EPOCH, Type, read, write
 from flott_host.pyflink import PLAIN_ROW_SIZE, Row, RowKind, named_row
 from flott_host.wire import Reader, Writer
 
@@ -66,23 +66,20 @@ class Link:
         return Link, (Apart(self.operator), self.readers, self.types, self.makes_watermarks)
 
 
-def has_moments(ty: Type) -> bool:
-    return ty.kind == "TimestampLtz" or any(map(has_moments, ty.children))
-
-
-def with_instants(ty: Type, values: list[Any]) -> list[Any]:
-    """A TIMESTAMP_LTZ is a datetime to a function of SQL, but an Instant in a stream."""
-
-    def convert(value: Any) -> Any:
-        if ty.kind == "Row":
-            return named_row(ty.names, [with_instants(child, [one])[0] for child, one in zip(ty.children, value, strict=True)])
-        if ty.kind == "Map":
-            return dict(zip(*map(with_instants, ty.children, [list(value), list(value.values())]), strict=True))
-        if ty.kind == "Array":
-            return with_instants(ty.children[0], value)
-        return Instant((value - EPOCH) // timedelta(seconds=1), value.microsecond * 1000)
-
-    return [None if value is None else convert(value) for value in values] if has_moments(ty) else values
+def with_instants(ty: Type) -> Convert | None:
+    """A TIMESTAMP_LTZ is a datetime to a function of SQL, but an Instant in a stream. None if the type has none."""
+    inner = list(map(with_instants, ty.children))
+    if ty.kind != "TimestampLtz" and not any(inner):
+        return None
+    parts, second = [one or (lambda value: value) for one in inner], timedelta(seconds=1)
+    converters: dict[str, Convert] = {
+        "Row": lambda row: named_row(ty.names, [one(value) if one else value for one, value in zip(inner, row, strict=True)]),
+        "Map": lambda entries: dict(zip(map(parts[0], entries), map(parts[1], entries.values()), strict=True)),
+        "Array": lambda items: list(map(parts[0], items)),
+        "TimestampLtz": lambda moment: Instant((moment - EPOCH) // second, moment.microsecond * 1000),
+    }
+    convert = converters[ty.kind]
+    return lambda value: None if value is None else convert(value)
 
 
 @dataclass
@@ -92,8 +89,8 @@ class TableRows:
     names: list[str] | None
     has_kind: bool = False
 
-    def decode(self, types: list[Type], reader: Reader) -> list[Any]:
-        columns = [with_instants(ty, column) for ty, column in zip(types, read_batch(types, reader), strict=True)]
+    def decode(self, types: list[tuple[Type, Convert | None]], reader: Reader) -> list[Any]:
+        columns = [list(map(convert, read(ty, reader))) if convert else read(ty, reader) for ty, convert in types]
         if self.names is None:
             return columns[0]
         rows = list(map(named_row, repeat(self.names), map(list, zip(*columns[self.has_kind :], strict=True))))
@@ -197,7 +194,8 @@ class Collected:
 
 class RunningChain:
     def __init__(self, chain: Chain, task: Task, result: Type, parameters: list[Type]) -> None:
-        self.chain, self.task, self.result, self.parameters = chain, task, result, parameters
+        self.chain, self.task, self.result = chain, task, result
+        self.columns = [(ty, with_instants(ty)) for ty in parameters[1:]]
         self.collected = [Collected(output) for output in chain.outputs]
         self.opened: list[Any] = []
         self.values: list[Any] = []
@@ -267,7 +265,7 @@ class RunningChain:
         task.timers.watermark, self.timer = request.numbers[0], None
         keys, times = read(BYTES, reader) if chain.is_keyed else [], read(BIGINT, reader)
         inputs: Iterable[int] = repeat(0) if chain.table else read(INT, reader)
-        self.values = chain.table.decode(self.parameters[1:], reader) if chain.table else read(BYTES, reader)
+        self.values = chain.table.decode(self.columns, reader) if chain.table else read(BYTES, reader)
         self.rest, handlers = iter(self.values), self.inputs
         values = self.rest if chain.table else self.decoded(keys)
         if isinstance(chain.head.operator, AsyncCalls):
