@@ -350,6 +350,26 @@ def test_the_functions_of_a_program_have_the_rows_of_pyflink(batch):
     assert list(table.execute().collect()) == [Row([False, False, True], Row("v", 1))]
 
 
+def test_values_cross_an_exchange_unchanged(env):
+    plain = [None, True, 1 << 70, -0.0, float("nan"), "K", "\ud800é", b"R", (), ("a", 1, None, 2.5, b"")]
+    others = [bytearray(b"a"), numpy.float64(1), (numpy.int8(1),), (Letter.A,), ([1],), Row(1), Decimal("1.0")]
+    keys = ["", "a", "é", "\ud800", 1, ("a", 1), ("a", True), ("a", 1.0)]
+
+    def across(values, keys):
+        pairs = env.from_collection(range(len(values))).map(values.__getitem__).key_by(lambda _, rest=keys * 20: rest.pop())
+        return pairs.process(WithKey())
+
+    cases = {"plain": (plain, keys[:2]), "text": (plain, keys[:4]), "mixed": (plain + others, keys)}
+    assert collected(**{name: across(*case) for name, case in cases.items()}) == {
+        name: list(map(repr, zip(values, reversed(keys * 20), strict=False))) for name, (values, keys) in cases.items()
+    }
+
+
+class WithKey(ds.KeyedProcessFunction):
+    def process_element(self, value, ctx):
+        yield repr((value, ctx.get_current_key()))
+
+
 class Stamp(ds.ProcessFunction):
     def process_element(self, value, ctx):
         yield ctx.timestamp()

@@ -1,4 +1,4 @@
-"""PyFlink's `Types`. Rows between operators are pickled whatever their type, so a type matters only to tables, files and topics."""
+"""PyFlink's `Types`. Rows between operators are serialised whatever their type, so it matters only to tables, files and topics."""
 
 from __future__ import annotations
 

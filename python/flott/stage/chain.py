@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import marshal
 import pickle
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from itertools import accumulate, repeat
-from operator import itemgetter, length_hint
+from operator import add, itemgetter, length_hint
+from pickle import dumps
+from struct import pack
 from typing import Any
 
 from flott_host.columns import EPOCH, Type, read, write
@@ -20,7 +23,24 @@ from ..datastream.typeinfo import Convert, TypeInformation
 from .channel import EVENT_TIMER, UNKEYED, Channel, Request
 from .context import Task
 from .operators import AsyncCalls, Emit, Operator, Ports
-from .pickles import IMMUTABLE, KEY_MARK, PROTOCOL, ROW_MARK, UNPICKLABLE, Apart, checked, copied, has_forms, key_bytes, key_of, row_of
+from .pickles import (
+    IMMUTABLE,
+    KEY_MARK,
+    MARKS,
+    MARSHAL_VERSION,
+    MARSHALLED,
+    PICKLE_MARK,
+    PROTOCOL,
+    ROW_MARK,
+    UNPICKLABLE,
+    Apart,
+    checked,
+    copied,
+    has_forms,
+    key_bytes,
+    key_of,
+    row_of,
+)
 from .state import ListState, expire
 from .store import KEY_FORM, NoKey
 from .timers import EXPIRY, MAX_TIME, MIN_TIME
@@ -34,7 +54,7 @@ SORTED = b"\1"
 
 @dataclass
 class Output:
-    """Rows for another stage are pickled. Those for a table have `width` columns, which `fields` gives."""
+    """Rows for another stage are bytes. Those for a table have `width` columns, which `fields` gives."""
 
     type: TypeInformation
     key: Any = None
@@ -105,7 +125,7 @@ class Chain:
     head: Link
     outputs: list[Output]
     is_keyed: bool
-    # Otherwise the columns are a key if it is keyed, the time, the number of the operator's input, and a pickle.
+    # Otherwise the columns are a key if it is keyed, the time, the number of the operator's input, and the row.
     table: TableRows | None
     is_batch: bool
     sorts: bool
@@ -119,10 +139,23 @@ class Chain:
 
 
 def write_bytes(values: list[bytes], writer: Writer) -> None:
-    writer.node(len(values), 0)
+    write_joined(len(values), map(len, values), b"".join(values), writer)
+
+
+def write_joined(count: int, lengths: Iterable[int], joined: bytes, writer: Writer) -> None:
+    writer.node(count, 0)
     writer.buffer(b"")
-    writer.buffer(array("i", accumulate(map(len, values), initial=0)).tobytes())
-    writer.buffer(b"".join(values))
+    writer.buffer(pack(f"{count + 1}i", 0, *accumulate(lengths)))
+    writer.buffer(joined)
+
+
+def write_keys(keys: list[Any], writer: Writer) -> None:
+    """Strings are encoded only here, all at once if they can be."""
+    try:
+        joined = f"s{'s'.join(keys)}".encode("ascii")
+    except (TypeError, UnicodeError):
+        return write_bytes([key if type(key) is bytes else key_bytes(key) for key in keys], writer)
+    write_joined(len(keys), map(add, map(len, keys), repeat(1)), joined, writer)
 
 
 def write_numbers(ty: Type, values: list[Any], writer: Writer) -> None:
@@ -143,16 +176,44 @@ class Collected:
 
     def __init__(self, output: Output) -> None:
         self.output = output
-        self.keys: list[bytes] = []
+        self.keys: list[str | bytes] = []
         self.times: list[int | None] = []
         self.values: list[Any] = []
 
+    def encoder(self) -> Convert:
+        """For the values that marshal does not take."""
+        output, fields = self.output, self.output.fields
+        names = output.is_for_stage and output.type.kind == "ROW" and dumps(list(output.type.names), PROTOCOL)
+
+        def encode(value: Any) -> Any:
+            if fields:
+                row = fields(value)
+                # Until they are written, the function may change a list or a row within them.
+                return row if IMMUTABLE.issuperset(map(type, row)) else copied(row)
+            try:
+                if names and type(value) is Row and len(own := value.__dict__) == PLAIN_ROW_SIZE:
+                    return ROW_MARK + dumps((names, own["_values"]), PROTOCOL)
+                return dumps(value, PROTOCOL)
+            except UNPICKLABLE:
+                return checked(value, f"the row {value!r:.200}")
+
+        return encode
+
+    def key_encoder(self) -> Callable[[Any, bytes], tuple[bytes, bytes]]:
+        """Gives the bytes of a key, and its row."""
+        as_declared = self.output.key_type and self.output.key_type.key_converter()
+
+        def encode(key: Any, row: bytes) -> tuple[bytes, bytes]:
+            key = as_declared(key) if as_declared else key
+            return key_bytes(key), KEY_MARK + dumps((key, row), PROTOCOL) if has_forms(key) else row
+
+        return encode
+
     def collector(self, ports: Ports) -> Emit:
         output, task, keys, times, values = self.output, ports.task, self.keys, self.times, self.values
-        convert, fields, dumps = output.type.converter(), output.fields, pickle.dumps
+        convert, width, encode, encode_key = output.type.converter(), output.type.plain_width(), self.encoder(), self.key_encoder()
         select = output.key and ports.method(output.key, "get_key")
-        width = output.type.plain_width()
-        names = output.is_for_stage and output.type.kind == "ROW" and dumps(list(output.type.names), PROTOCOL)
+        plain = MARSHALLED if output.is_for_stage else ()
         as_declared = output.key_type and output.key_type.key_converter()
         # The type of the whole numbers that stay as they are.
         whole = int if not as_declared or type(as_declared(0)) is int else None
@@ -160,30 +221,18 @@ class Collected:
         def collect(value: Any) -> None:
             if convert and (type(value) is not tuple or len(value) != width) and value is not None:
                 value = convert(value)
-            row: Any
-            if fields:
-                row = fields(value)
-                # Until they are written, the function may change a list or a row within them.
-                row = row if IMMUTABLE.issuperset(map(type, row)) else copied(row)
+            for part in value if type(value) is tuple and value else (value,):
+                if type(part) not in plain:
+                    row = encode(value)
+                    break
             else:
-                try:
-                    if names and type(value) is Row and len(own := value.__dict__) == PLAIN_ROW_SIZE:
-                        row = ROW_MARK + dumps((names, own["_values"]), PROTOCOL)
-                    else:
-                        row = dumps(value, PROTOCOL)
-                except UNPICKLABLE:
-                    row = checked(value, f"the row {value!r:.200}")
+                row = marshal.dumps(value, MARSHAL_VERSION)
             # Only now, since reading a long list hands over the rows so far.
             if select:
                 key = select(value)
-                if type(key) is str and key.isascii():
-                    keys.append(b"s" + key.encode())
-                elif type(key) is whole:
-                    keys.append(b"i%d" % key)
-                else:
-                    key = as_declared(key) if as_declared else key
-                    keys.append(key_bytes(key))
-                    row = KEY_MARK + dumps((key, row), PROTOCOL) if has_forms(key) else row
+                if type(key) is not str:
+                    key, row = (b"i%d" % key, row) if type(key) is whole else encode_key(key, row)
+                keys.append(key)
             values.append(row)
             times.append(task.time)
             if len(times) >= PENDING_ROWS_MAX:
@@ -238,7 +287,7 @@ class RunningChain:
         if not any(counts):
             return b""
         tags: list[int] = []
-        keys: list[bytes] = []
+        keys: list[str | bytes] = []
         pickles: list[bytes] = []
         for tag, (one, count) in enumerate(zip(self.collected, counts, strict=True)):
             tags += [tag] * count
@@ -247,7 +296,7 @@ class RunningChain:
         writer.node(len(tags), 0)
         writer.buffer(b"")
         write_numbers(INT, tags, writer)
-        write_bytes(keys, writer)
+        write_keys(keys, writer)
         write_numbers(BIGINT, times := [time for one in self.collected for time in one.times], writer)
         write_bytes(pickles, writer)
         types = iter(self.result.children[4:])
@@ -295,7 +344,7 @@ class RunningChain:
         marks = set(map(itemgetter(0), self.values))
         if KEY_MARK[0] in marks:
             return map(with_key, keys, self.rest)
-        return map(row_of if ROW_MARK[0] in marks else pickle.loads, self.rest)
+        return map(pickle.loads if marks == {PICKLE_MARK} else marshal.loads if marks.isdisjoint(MARKS) else row_of, self.rest)
 
     def sorting(self, at: int) -> Emit:
         def wait(value: Any) -> None:

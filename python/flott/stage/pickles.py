@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import marshal
 import pickle
 import sys
 from collections.abc import Iterable
@@ -23,6 +24,11 @@ IMMUTABLE = frozenset([str, int, float, bool, bytes, type(None), Decimal, date, 
 ROW_MARK = b"R"
 # Or this mark and a pickle of its key and the row, if the bytes of the key do not tell its form.
 KEY_MARK = b"K"
+# These and tuples of them pass through marshal, which is faster. It would turn other buffers into bytes. Its version 2 is frozen.
+MARSHALLED, MARSHAL_VERSION = frozenset([str, int, float, bool, bytes, type(None)]), 2
+PICKLE_MARK = pickle.PROTO[0]
+# What marshal writes begins with none of these.
+MARKS = frozenset([PICKLE_MARK, *ROW_MARK, *KEY_MARK])
 UNPICKLABLE = (pickle.PicklingError, TypeError, AttributeError, RecursionError)
 # Those that any stage so far has named. A later stage may get their values without naming them.
 MAIN_CLASSES: dict[str, type] = {}
@@ -48,12 +54,12 @@ names_of = lru_cache(maxsize=256)(pickle.loads)
 
 def row_of(stored: bytes) -> Any:
     """A value from another stage."""
+    if stored[0] == ROW_MARK[0]:
+        names, values = pickle.loads(stored[1:])
+        return named_row(names_of(names), values)
     if stored[0] == KEY_MARK[0]:
         return row_of(pickle.loads(stored[1:])[1])
-    if stored[0] != ROW_MARK[0]:
-        return pickle.loads(stored)
-    names, values = pickle.loads(stored[1:])
-    return named_row(names_of(names), values)
+    return pickle.loads(stored) if stored[0] == PICKLE_MARK else marshal.loads(stored)
 
 
 def copied(value: Any) -> Any:
