@@ -8,6 +8,7 @@ from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import lru_cache
 from itertools import accumulate, repeat
 from operator import add, itemgetter, length_hint
 from pickle import dumps
@@ -47,6 +48,7 @@ from .timers import EXPIRY, MAX_TIME, MIN_TIME
 
 # More rows than this go to the task in the middle of a batch.
 PENDING_ROWS_MAX = 8192
+RECENT_KEYS_MAX = 16_384
 BYTES, INT, BIGINT = Type("Bytes"), Type("Int"), Type("BigInt")
 # The namespace of the timer at which a batch job takes the rows of a key that have waited for the end of its input.
 SORTED = b"\1"
@@ -202,9 +204,13 @@ class Collected:
     def key_encoder(self) -> Callable[[Any, bytes], tuple[bytes, bytes]]:
         """Gives the bytes of a key, and its row."""
         as_declared = self.output.key_type and self.output.key_type.key_converter()
+        # Equal tuples of these have equal bytes. Beside them, 1.0 and True would be taken for 1.
+        exact, recent = frozenset([str, int]), lru_cache(RECENT_KEYS_MAX)(key_bytes)
 
         def encode(key: Any, row: bytes) -> tuple[bytes, bytes]:
             key = as_declared(key) if as_declared else key
+            if type(key) is tuple and exact.issuperset(map(type, key)):
+                return recent(key), row
             return key_bytes(key), KEY_MARK + dumps((key, row), PROTOCOL) if has_forms(key) else row
 
         return encode
