@@ -129,3 +129,13 @@ def test_only_the_embedded_packages_are_compiled_where_bytecode_is_not_written(t
 def test_the_automatic_mode_may_be_a_setting(tmp_path):
     (tmp_path / "job.py").write_text(f"{START}env.from_collection([1, 1]).key_by(abs).sum().print()\nenv.execute()")
     assert flott_run("-Dexecution.runtime-mode=automatic", tmp_path / "job.py").stdout == "2\n"
+
+
+def test_a_task_imports_no_client():
+    program = """
+import sys, flott.stage.serving, flott.stage.chain, flott.stage.windowing, flott.stage.endpoints
+assert not {"flott.connection", "subprocess"} & set(sys.modules)
+assert flott.text.literal and set(flott.__all__) <= set(dir(flott))
+from flott import *
+"""
+    subprocess.run([sys.executable, "-S", "-c", program], check=True, timeout=60)
