@@ -6,19 +6,26 @@ import functools
 from types import ModuleType
 from typing import Any
 
-from . import tableapi
 from .datastream import api as datastream
 from .datastream.environment import state_backend
 from .program import JobClient, JobExecutionResult, JobStatus
-from .tableapi import expressions
 
 
 def offered(module: ModuleType) -> dict[str, Any]:
     return {name: getattr(module, name) for name in module.__all__}
 
 
+def named(module: str, name: str, default: Any) -> Any:
+    """A job without tables starts without their modules."""
+    is_of_streams = name in datastream.__all__ and not module.startswith("pyflink.table")
+    return getattr(datastream, name) if is_of_streams else names_of(module).get(name, default)
+
+
 @functools.cache
 def names_of(module: str) -> dict[str, Any]:
+    from . import tableapi
+    from .tableapi import expressions
+
     if module == "pyflink.table.expressions":
         return expressions.FUNCTIONS
     aliases = {

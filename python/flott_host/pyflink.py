@@ -504,8 +504,11 @@ class Importer:
             if name in SUBMODULES:
                 return import_module(f"{module.__name__}.{name}")
             # The package `flott` needs Python 3.10.
-            names = import_module("flott.namespaces").names_of(module.__name__) if sys.version_info[:2] > (3, 9) else {}
-            return list({**provided, **names}) if name == "__all__" else names.get(name, Missing(name, (), {}))
+            names = import_module("flott.namespaces") if sys.version_info[:2] > (3, 9) else None
+            if name == "__all__":
+                return list({**provided, **(names.names_of(module.__name__) if names else {})})
+            missing = Missing(name, (), {})
+            return names.named(module.__name__, name, missing) if names else missing
 
         provided = {one.__name__: one for one in PROVIDED}
         if module.__name__.startswith("pyflink.datastream"):
