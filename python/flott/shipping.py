@@ -107,7 +107,9 @@ class Shipment:
             if path and (name == "cloudpickle" or self.to_cluster and path.parent == self.home):
                 self.copied.add(name)
                 if path.is_dir():
-                    shutil.copytree(path, self.folder / path.name, ignore=shutil.ignore_patterns("__pycache__", ".*"))
+                    # Tasks on this host find its bytecode valid, and need not compile it.
+                    ignored = [".*", "__pycache__"] if self.to_cluster else [".*"]
+                    shutil.copytree(path, self.folder / path.name, ignore=shutil.ignore_patterns(*ignored))
                 else:
                     shutil.copy(path, self.folder)
         return [str(self.folder), *packages_of(requirements or (self.requirements if self.to_cluster and self.has_code else ""))]
