@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from . import frames as staging
 from .errors import Error
 from .functions import Columns, Function, Registered, module_of, module_with
+from .gateway import Gateway
 from .jobs import Job
 from .shipping import remove_bytecode
 from .tables import Table
@@ -35,9 +36,6 @@ class Connection:
     """Made by `connect`. Threads may share it."""
 
     def __init__(self, address: str | None, settings: Mapping[str, str], frames_folder: str | None) -> None:
-        # Imported here, since its own imports are most of the time of `import flott`.
-        from .gateway import Gateway
-
         is_local = not address or all(re.fullmatch(LOOPBACK, one.strip()) for one in address.split(","))
         defaults = {"table.dml-sync": "true", "python.client.executable": sys.executable}
         if is_local:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import json
 import os
 import shutil
@@ -12,10 +11,14 @@ import tempfile
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping
+from importlib import import_module
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .errors import Cancelled, Error, warn
+
+if TYPE_CHECKING:
+    import http.client
 
 START_SECONDS = 60
 REQUEST_SECONDS = 150
@@ -77,6 +80,8 @@ class Gateway:
         assert self.process.stdin
         with contextlib.suppress(BrokenPipeError):
             self.process.stdin.write(f"{self.token}\n".encode())
+        # While the process starts, since it takes about as long.
+        import_module("http.client")
         file, deadline = self.folder / "address", time.monotonic() + START_SECONDS
         while not file.exists():
             if self.process.poll() is not None or time.monotonic() > deadline:
@@ -90,6 +95,8 @@ class Gateway:
 
     @contextlib.contextmanager
     def _talking(self) -> Iterator[None]:
+        import http.client
+
         if not self.close.alive:
             raise Error("the connection is closed")
         try:
@@ -103,6 +110,8 @@ class Gateway:
             raise Error(message, {"code": "io"}) from error
 
     def send(self, method: str, path: str, body: object = None) -> http.client.HTTPConnection:
+        import http.client
+
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json", "Flott-Error-Details": "true"}
         link = http.client.HTTPConnection(self.address, timeout=REQUEST_SECONDS)
         with self._talking():
