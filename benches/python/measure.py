@@ -13,11 +13,12 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import defaultdict
 from pathlib import Path
 
 JOBS = Path(__file__).resolve().with_name("jobs")
 TOOLS = JOBS.parents[2] / "scripts/lib/function-tools.sh"
-FEW, KEYS = 1000, 1000
+FEW, KEYS, ROUNDS = 1000, 1000, 5
 PR_SET_CHILD_SUBREAPER = 36
 
 
@@ -56,18 +57,24 @@ def main(flott: str, rows: int) -> None:
         "Bytewax": ([sys.executable, str(JOBS / "wax.py")], [], {"PYTHONPATH": tool("python", "bytewax==0.21.1")}),
         "PyFlink, thread mode": ([python, program], ["thread"], path),
     }
-    print(f"first row: {statistics.median(first_row(flott) for _ in range(5)):.2f} s, median of 5")
+    print(f"first row: {statistics.median(first_row(flott) for _ in range(9)):.2f} s, median of 9")
     print("calls of 50 ms a second:", subprocess.check_output([flott, "run", JOBS / "service.py", "20000"], text=True), end="", flush=True)
     with tempfile.TemporaryDirectory() as folder:
         for count in (FEW, rows):
             draw = random.Random(46)
             Path(folder, str(count)).write_text("".join(f"k{draw.randrange(KEYS)},{draw.randrange(10000)},{at}\n" for at in range(count)))
         for job in ("process", "window"):
-            wanted = None
-            for name, (start, end, environment) in engines.items():
-                (idle, _), (seconds, results) = (run([*start, job, f"{folder}/{count}", *end], environment) for count in (FEW, rows))
+            wanted, times = None, defaultdict[tuple[str, int], list[float]](list)
+            # In turns, so that a busy spell meets all alike. PyFlink takes too long to repeat.
+            for name in [*engines, *[name for name in engines if "PyFlink" not in name] * (ROUNDS - 1)]:
+                start, end, environment = engines[name]
+                for count in (FEW, rows):
+                    seconds, results = run([*start, job, f"{folder}/{count}", *end], environment)
+                    times[name, count].append(seconds)
                 wanted = wanted or results
                 assert results and results == wanted, f"{name} has other results for {job}"
+            for name in engines:
+                idle, seconds = (statistics.median(times[name, count]) for count in (FEW, rows))
                 print(f"{job}, {name}: {(rows - FEW) / (seconds - idle):,.0f} rows per CPU-second; {idle:.1f} s to start", flush=True)
 
 
