@@ -42,7 +42,7 @@ class Row:
     """Values by position, and by name if they have names."""
 
     _kind = RowKind.INSERT
-    # Set while a function runs that was not sent by a PyFlink program. As in release 0.1.2, its rows are compared without their names.
+    # Set while a function runs that was not sent by a PyFlink program. It gets the rows and map views of release 0.1.2.
     _is_positional = False
 
     def __init__(self, *values: Any, **named: Any) -> None:
@@ -145,6 +145,8 @@ def in_order_of_names(row: Row) -> list[Any]:
 def with_dicts(value: Any) -> Any:
     if isinstance(value, Row):
         return value.as_dict(True)
+    if Row._is_positional:
+        return value
     if isinstance(value, dict):
         return {key: with_dicts(one) for key, one in value.items()}
     return list(map(with_dicts, value)) if isinstance(value, list) else value
@@ -370,8 +372,10 @@ class MapView(dict):  # type: ignore[type-arg]
 
     __delitem__ = remove
 
-    def __missing__(self, _key: Any) -> None:
-        return None
+    def __missing__(self, key: Any) -> None:
+        # Functions for release 0.1.2 may catch this.
+        if Row._is_positional:
+            raise KeyError(key)
 
     def is_empty(self) -> bool:
         return not self

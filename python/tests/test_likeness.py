@@ -333,10 +333,17 @@ def test_equal_rows_are_those_of_pyflink_and_have_one_hash():
 def test_what_functions_of_release_0_1_2_may_ask_of_a_row(con, tmp_path):
     (tmp_path / "old.py").write_text("""
 from pyflink.common import Row
+from pyflink.table import MapView
 from pyflink.table.udf import udf
 KNOWN = {Row("v", None), Row(z="w", y=None)}
+def raises():
+    try:
+        MapView()["k"]
+    except KeyError:
+        return True
 def ask(row):
     found = ["v" in row, None in row, row in KNOWN, Row("w", None) in KNOWN, row == Row(x="v", y=None), row != Row(a=None, b="v")]
+    found += [raises(), Row(all=[row], one=row).as_dict(True) == {"all": [row], "one": {"b": "v", "a": None}}]
     return str([at for at, holds in enumerate([*found, "a" in row, "c" not in row]) if not holds])
 ask = udf(ask, result_type="STRING")
 """)
