@@ -44,8 +44,33 @@ pub fn write_decimal(unscaled: i128, scale: u8, text: &mut String) {
 }
 
 /// Reads `-1.5` or `15e-1` as an unscaled value, rounding half up. `None` also if it exceeds the precision.
+#[inline]
 pub fn parse_decimal(text: &str, precision: u8, scale: u8) -> Option<i128> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let value = short_decimal(unsigned.as_bytes(), scale).or_else(|| any_decimal(unsigned, scale))?;
+    (value < *POWERS_OF_TEN.get(usize::from(precision))?)
+        .then(|| if text.starts_with('-') { -value } else { value })
+}
+
+/// The usual form: few digits, no exponent, and nothing to round.
+#[inline]
+fn short_decimal(text: &[u8], scale: u8) -> Option<i128> {
+    let (mut value, mut point) = (0u64, None);
+    if text.len() > 18 || matches!(text, [] | [b'.']) {
+        return None;
+    }
+    for (at, byte) in text.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' => value = value * 10 + u64::from(byte - b'0'),
+            b'.' if point.is_none() => point = Some(at),
+            _ => return None,
+        }
+    }
+    let zeroes = usize::from(scale).checked_sub(point.map_or(0, |at| text.len() - at - 1))?;
+    (zeroes <= 18).then(|| i128::from(value) * POWERS_OF_TEN[zeroes])
+}
+
+fn any_decimal(unsigned: &str, scale: u8) -> Option<i128> {
     let (digits, exponent) = match unsigned.bytes().position(|byte| byte | 0x20 == b'e') {
         Some(at) => (&unsigned.as_bytes()[..at], unsigned[at + 1..].parse::<i32>().ok()?),
         None => (unsigned.as_bytes(), 0),
@@ -73,8 +98,7 @@ pub fn parse_decimal(text: &str, precision: u8, scale: u8) -> Option<i128> {
     if wanted > 0 && value != 0 {
         value = value.checked_mul(*POWERS_OF_TEN.get(wanted as usize)?)?;
     }
-    (value < *POWERS_OF_TEN.get(usize::from(precision))?)
-        .then(|| if text.starts_with('-') { -value } else { value })
+    Some(value)
 }
 
 /// Writes the shortest digits in Java's layout: `0.001`, `1.0`, `1.0E7`, `NaN`, `-Infinity`.
@@ -128,5 +152,29 @@ fn java_float(text: &str) -> Option<&str> {
     match number.as_bytes().last()? {
         b'0'..=b'9' | b'.' => Some(number),
         _ => matches!(text.trim_start_matches(['+', '-']), "NaN" | "Infinity").then_some(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_decimal_is_read_as_any_other() {
+        let texts = (0..6).flat_map(|length| {
+            (0..5_usize.pow(length)).map(move |n| {
+                String::from_iter((0..length).map(|at| ['0', '9', '.', 'e', '-'][n / 5_usize.pow(at) % 5]))
+            })
+        });
+        let mut short = 0;
+        for text in texts.chain((17..21).map(|length| "9".repeat(length))) {
+            for scale in [0, 1, 2, 18, 19, 38] {
+                if let Some(value) = short_decimal(text.as_bytes(), scale) {
+                    assert_eq!(Some(value), any_decimal(&text, scale), "{text} with the scale {scale}");
+                    short += 1;
+                }
+            }
+        }
+        assert!(short > 500, "{short}");
     }
 }
