@@ -1,6 +1,6 @@
 //! Turns the messages of the log into rows: drops what a snapshot has, skips what was sent, and keeps the position.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use flott_cdc::{Batches, Event, Origin, RowChange};
 use flott_connector_base::columns::Builder;
@@ -66,7 +66,7 @@ pub struct Changes<'a> {
     /// Whether `tables` has changed since the last step.
     has_new_tables: bool,
     transaction: Option<Transaction>,
-    described: HashMap<u32, Described>,
+    described: BTreeMap<u32, Described>,
     /// A partition is described right after its table.
     last_described: Option<u32>,
     layouts: Vec<Layout>,
@@ -98,7 +98,7 @@ impl<'a> Changes<'a> {
             snapshots_end: has_chunks.then_some(progress.snapshots_end),
             has_new_tables: false,
             transaction: None,
-            described: HashMap::new(),
+            described: BTreeMap::new(),
             last_described: None,
             layouts: Vec::new(),
             ghosts: Ghosts::default(),

@@ -21,6 +21,10 @@ use crate::client::{Connection, Copied};
 const LINGER: Duration = Duration::from_millis(10);
 /// The server sends each change by itself. Once all is read, a pause saves hundreds of reads and wake-ups.
 const PAUSE: Duration = Duration::from_millis(1);
+/// In so long a pause the socket's window fills, and the server's kernel then joins changes into large packets. That
+/// saves both sides most of their time in the kernel. It is made only when changes are late by `BACKLOG_LAG` anyway.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(25);
+const BACKLOG_LAG: Duration = Duration::from_millis(250);
 /// How long a read waits while the log is idle.
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
@@ -132,7 +136,7 @@ pub fn read(
             )));
         }
         if !waited && (1..TURN_BYTES).contains(&bytes) {
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(if parser.lag() < BACKLOG_LAG { PAUSE } else { BACKLOG_PAUSE });
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The messages of a replication stream and of its plugin `pgoutput`, in version 1, with values as text.
 
+use std::time::Duration;
+
 use super::progress::{Attribute, Lsn};
 use crate::client::Bytes;
 
@@ -85,23 +87,33 @@ pub enum Message {
 pub struct Parser {
     pub old: Vec<Cell>,
     pub new: Vec<Cell>,
+    /// By the server's clock: when the last transaction has committed, and when its last message was sent.
+    committed_micros: i64,
+    sent_micros: i64,
 }
 
 impl Parser {
+    /// How long after its commit the server has sent the last change. Zero after a keepalive.
+    pub fn lag(&self) -> Duration {
+        Duration::from_micros(self.sent_micros.saturating_sub(self.committed_micros).max(0) as u64)
+    }
+
     #[inline]
     pub fn parse(&mut self, message: &[u8]) -> Option<Message> {
         let mut rest = Bytes(message);
         let lsn = |rest: &mut Bytes<'_>| rest.array().map(|bytes| Lsn(u64::from_be_bytes(bytes)));
         match rest.array()? {
             [b'k'] => {
+                self.sent_micros = self.committed_micros;
                 return Some(Message::Keepalive { end: lsn(&mut rest)?, wants_reply: rest.take(9)?[8] != 0 });
             }
-            [b'w'] => rest.take(24)?,
+            [b'w'] => self.sent_micros = i64::from_be_bytes(rest.take(16).and_then(|_| rest.array())?),
             _ => return None,
-        };
+        }
         Some(match rest.array()? {
             [b'B'] => {
                 let (commit, micros) = (lsn(&mut rest)?, i64::from_be_bytes(rest.array()?));
+                self.committed_micros = micros;
                 Message::Begin { commit, time_ms: micros.div_euclid(1000) + EPOCH_MS, id: rest.i32()? as u32 }
             }
             [b'C'] => Message::Commit { end: rest.take(9).and_then(|_| lsn(&mut rest))? },
@@ -197,6 +209,17 @@ mod tests {
         let new = Row { message: &message, cells: &parser.new };
         assert_eq!((new.text(0), new.text(1), new.cells[2]), (&b"2"[..], &b"big"[..], Cell::Unchanged));
         assert!((0..message.len()).all(|end| parser.parse(&message[..end]).is_none()));
+    }
+
+    #[test]
+    fn the_lag_is_from_the_commit_to_the_last_message() {
+        let sent_at = |micros: i64, body: &[u8]| [&b"w"[..], &[0; 16], &micros.to_be_bytes(), body].concat();
+        let (begin, mut parser) =
+            ([&b"B"[..], &[0; 8], &1000_i64.to_be_bytes(), &[0; 4]].concat(), Parser::default());
+        let keepalive = [&b"k"[..], &[0; 17]].concat();
+        let lags = [sent_at(900, &begin), sent_at(5000, UPDATE), keepalive]
+            .map(|message| parser.parse(&message).map(|_| parser.lag().as_millis()));
+        assert_eq!(lags, [Some(0), Some(4), Some(0)]);
     }
 
     proptest! {
