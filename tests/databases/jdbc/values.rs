@@ -5,7 +5,7 @@ use flott_postgres::client::{Bytes, Connection, Settings};
 use flott_postgres::values::{Decoder, Kind};
 use flott_types::{Type, ZoneId};
 
-use super::support::{printed, refused};
+use super::support::{FAST, numbers, printed, refused};
 use crate::servers::database::{self, Database};
 use crate::servers::sql::run_sql;
 
@@ -88,6 +88,64 @@ fn values_come_back_as_they_were_read() {
             db.rows(&format!("SELECT * FROM {name} ORDER BY id")),
             db.rows("SELECT * FROM given ORDER BY id")
         );
+    }
+}
+
+/// One column that needs the text form gives it to all, so each has a table of its own.
+#[test]
+fn many_rows_are_appended_as_few_are() {
+    let Some(db) = database::postgres() else { return };
+    let more = [
+        ("numeric", "DECIMAL(38, 0)", "99999999999999999999999999999999999999", "0"),
+        (
+            "numeric",
+            "DECIMAL(38, 37)",
+            "-9.9999999999999999999999999999999999999",
+            "0.0000000000000000000000000000000000001",
+        ),
+        ("numeric(9, 3)", "DECIMAL(9, 3)", "100000", "0.010"),
+        ("numeric(9, 1)", "DECIMAL(12, 4)", "-10000", "0"),
+        ("timestamp(0)", "TIMESTAMP(0)", "0001-01-01", "9999-12-31 23:59:59"),
+        ("float8", "DOUBLE", "-0", "NaN"),
+    ];
+    let columns = Vec::from_iter(COLUMNS.iter().chain(&more).enumerate());
+    let (mut tables, mut inserts) =
+        ("SET 'table.local-time-zone' = 'America/New_York';".to_string(), String::new());
+    db.run(TYPES);
+    for (at, (ty, declared, one, other)) in &columns {
+        db.run(&format!(
+            "CREATE TABLE given{at} (c {ty}); CREATE TABLE copy{at} (c {ty});
+             INSERT INTO given{at} SELECT c FROM (VALUES ('{one}'::{ty}), ('{other}'), (NULL)) v (c), generate_series(1, 50)"
+        ));
+        for name in [format!("given{at}"), format!("copy{at}")] {
+            tables += &format!("CREATE TABLE {name} (c {declared}) WITH ({});", db.jdbc(&name));
+        }
+        inserts += &format!("INSERT INTO copy{at} SELECT * FROM given{at};");
+    }
+    run_sql(&format!("{tables} SET 'parallelism.default' = '1'; {inserts}")).succeeded();
+    for (at, (ty, declared, ..)) in columns {
+        let rows =
+            |name: &str| db.rows(&format!("SELECT c::text, count(*) FROM {name}{at} GROUP BY 1 ORDER BY 1"));
+        assert_eq!(rows("copy"), rows("given"), "{ty} as {declared}");
+    }
+}
+
+#[test]
+fn one_of_many_rows_that_does_not_fit_is_named() {
+    let Some(db) = database::postgres() else { return };
+    db.run("CREATE TABLE t (n int2, s varchar(2), d numeric(3, 1), u uuid)");
+    let tables = format!(
+        "{}; CREATE TABLE t (n BIGINT, s STRING, d DECIMAL(9, 2), u STRING) WITH ({});",
+        numbers(100, FAST),
+        db.jdbc("t")
+    );
+    for (row, column) in [
+        ("IF(n = 50, 65536, n), '', 0, REPEAT('a', 32)", "'n'"),
+        ("n, CAST(n AS STRING), 0, REPEAT('a', 32)", "'s'"),
+        ("n, '', n, REPEAT('a', 32)", "'d'"),
+        ("n, '', 0, REPEAT(IF(n = 50, 'x', 'a'), 32)", "'u'"),
+    ] {
+        refused(&format!("{tables} INSERT INTO t SELECT {row} FROM numbers"), &[&format!("column {column}")]);
     }
 }
 

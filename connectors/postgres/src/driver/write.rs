@@ -9,10 +9,15 @@ use super::session::Session;
 use super::tables::{has_spellings, is_generated_always, kind};
 use crate::client::{Parameter, quote_name};
 use crate::values::encode::{is_writable, write_field, write_item};
+use crate::values::packed::{COPY_HEADER, COPY_TRAILER, Packing, uuid};
 use crate::values::{Kind, text_form};
 
 /// The server parses one piece while the next is written.
 const COPY_PIECE_BYTES: usize = 64 << 10;
+/// Fewer rows are sent as text, for which the server's refusal quotes the value.
+const PACKED_ROWS_MIN: usize = 64;
+/// The type `name`, which cuts off a long text, but refuses it in binary form.
+const NAME_OID: u32 = 19;
 /// The server's message quotes the text that is no boolean.
 const SPELLING_GUARD: &str = "flott: other spelling: ";
 
@@ -20,9 +25,10 @@ impl Session {
     /// Values are sent as the types that the columns had, which may lose digits of the new ones. The description locks the
     /// table against an `ALTER` until the transaction ends.
     pub fn check_types(&mut self, table: &Relation, fields: &[Field]) -> Result<()> {
-        if self.trusts_columns {
-            return Ok(());
-        }
+        if self.trusts_columns { Ok(()) } else { self.compare_types(table, fields) }
+    }
+
+    fn compare_types(&mut self, table: &Relation, fields: &[Field]) -> Result<()> {
         let sql = format!("SELECT {} FROM {}", names(fields), quoted(table));
         let found = self.connection.describe(&sql)?;
         let modifiers =
@@ -105,23 +111,58 @@ impl Session {
 
     pub fn copy(&mut self, table: &Relation, fields: &[Field], rows: Values<'_>) -> Result<()> {
         check(fields, &rows)?;
-        let (kinds, mut piece) =
-            (Vec::from_iter(fields.iter().map(|field| kind(&field.column))), String::new());
-        self.connection.start_copy(&format!("COPY {} ({}) FROM STDIN", quoted(table), names(fields)))?;
-        for row in rows.rows {
-            for (kind, values) in kinds.iter().zip(&mut *rows.columns) {
-                write_field(kind, values, *row as usize, self.zone, &mut piece);
-                piece.push('\t');
+        let kinds = Vec::from_iter(fields.iter().map(|field| kind(&field.column)));
+        let (columns, zone) = (rows.columns, self.zone);
+        let may_pack = rows.rows.len() >= PACKED_ROWS_MIN
+            && fields.iter().all(|field| field.column.type_id as u32 != NAME_OID);
+        let packings = kinds.iter().zip(&*columns).map(|(kind, values)| Packing::of(kind, values, rows.rows));
+        let sql = format!("COPY {} ({}) FROM STDIN", quoted(table), names(fields));
+        match may_pack.then(|| packings.collect::<Option<Vec<_>>>()).flatten() {
+            Some(packings) => {
+                // Another type of the same size would take the bytes for other values.
+                if self.trusts_columns {
+                    self.compare_types(table, fields)?;
+                }
+                self.connection.start_copy(&format!("{sql} (FORMAT binary)"))?;
+                self.send_pieces((COPY_HEADER, &COPY_TRAILER), rows.rows, |row, piece| {
+                    piece.extend((packings.len() as u16).to_be_bytes());
+                    packings.iter().zip(&*columns).for_each(|(one, values)| one.write(values, row, piece));
+                })?
             }
-            piece.pop();
-            piece.push('\n');
+            None => {
+                let mut line = String::new();
+                self.connection.start_copy(&sql)?;
+                self.send_pieces((b"", b""), rows.rows, |row, piece| {
+                    line.clear();
+                    for (kind, values) in kinds.iter().zip(&mut *columns) {
+                        write_field(kind, values, row, zone, &mut line);
+                        line.push('\t');
+                    }
+                    line.pop();
+                    line.push('\n');
+                    piece.extend_from_slice(line.as_bytes());
+                })?
+            }
+        }
+        self.connection.end_copy().map_err(|error| self.with_column(error, fields))
+    }
+
+    fn send_pieces(
+        &mut self,
+        (header, trailer): (&[u8], &[u8]),
+        rows: &[u32],
+        mut write: impl FnMut(usize, &mut Vec<u8>),
+    ) -> Result<()> {
+        let mut piece = header.to_vec();
+        for row in rows {
+            write(*row as usize, &mut piece);
             if piece.len() >= COPY_PIECE_BYTES {
-                self.connection.send_copy_data(piece.as_bytes())?;
+                self.connection.send_copy_data(&piece)?;
                 piece.clear();
             }
         }
-        self.connection.send_copy_data(piece.as_bytes())?;
-        self.connection.end_copy().map_err(|error| self.with_column(error, fields))
+        piece.extend_from_slice(trailer);
+        self.connection.send_copy_data(&piece)
     }
 
     pub fn insert(
@@ -200,7 +241,7 @@ impl Session {
             let is_text = field.ty == Type::String;
             let (sent, fits, cast): (&str, fn(&str) -> bool, &str) = match kind {
                 Kind::Int(_) => ("int8", |text| text.trim().parse::<i64>().is_ok(), "int8"),
-                Kind::Uuid => ("uuid", is_uuid, "uuid"),
+                Kind::Uuid => ("uuid", |text| uuid(text).is_some(), "uuid"),
                 // The modifier rounds, as it did when the row was written.
                 Kind::Numeric | Kind::Time | Kind::Timestamp | Kind::TimestampTz if as_written => {
                     (&own, has_no_nul, &field.column.type_name)
@@ -271,7 +312,10 @@ impl Session {
             let ServerColumn { name, type_name, .. } = &field.column;
             match (number, refusal.context.contains(", column ")) {
                 (Some(number), _) => number == Some(&(at + 1).to_string()),
-                (None, true) => refusal.context.contains(&format!(", column {name}:")),
+                (None, true) => {
+                    let rest = refusal.context.split_once(&format!(", column {name}")).map(|parts| parts.1);
+                    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+                }
                 (None, false) => {
                     refusal.message.ends_with(type_name.as_str())
                         || digits
@@ -316,12 +360,6 @@ fn bare_type(column: &ServerColumn) -> String {
 
 fn has_no_nul(text: &str) -> bool {
     !text.contains('\0')
-}
-
-fn is_uuid(text: &str) -> bool {
-    let is_hyphen = |at: usize| text.len() == 36 && [8, 13, 18, 23].contains(&at);
-    let fits = |(at, byte): (usize, u8)| if is_hyphen(at) { byte == b'-' } else { byte.is_ascii_hexdigit() };
-    [32, 36].contains(&text.len()) && text.bytes().enumerate().all(fits)
 }
 
 fn is_number(text: &str) -> bool {

@@ -10,7 +10,7 @@ use super::kind::Context;
 use crate::client::Bytes;
 
 /// From 1970 to the server's epoch, 2000.
-const EPOCH_SECONDS: i64 = 946_684_800;
+pub(super) const EPOCH_SECONDS: i64 = 946_684_800;
 
 /// The [values](Bytes::value) of a message of `COPY .. (FORMAT binary)`. `None` for its trailer.
 #[inline]
@@ -127,7 +127,7 @@ struct Numeric<'a> {
     scale: usize,
 }
 
-const NEGATIVE: u16 = 0x4000;
+pub(super) const NEGATIVE: u16 = 0x4000;
 
 impl<'a> Numeric<'a> {
     #[inline]

@@ -8,7 +8,7 @@ use flott_types::{Type, ZoneId, text};
 
 pub const DAY_SECONDS: i64 = 86_400;
 /// The years 1 to 9999.
-const SECONDS: Range<i64> = -62_135_596_800..253_402_300_800;
+pub const SECONDS: Range<i64> = -62_135_596_800..253_402_300_800;
 
 #[inline]
 pub fn boolean(value: bool, into: &mut Builder) -> Option<()> {
