@@ -147,6 +147,21 @@ impl Literal {
     #[inline]
     fn value(&mut self, cells: &mut Cells, row: usize, out: &mut String) -> Result<(), Unfit> {
         let kind = self.column.kind;
+        if self.purpose == Purpose::Delete && matches!(kind, Kind::Float | Kind::Double) {
+            self.scratch.clear();
+            cells.write(row, ' ', &mut self.scratch);
+            let given = if cells.ty == Type::Float && kind == Kind::Float {
+                Ok(cells.float(row))
+            } else {
+                self.scratch.trim().parse()
+            };
+            if let Some(number) =
+                given.ok().map(|given| self.as_stored_number(given)).filter(|number| number.is_finite())
+            {
+                text::write_double(number, out);
+                return Ok(());
+            }
+        }
         match cells.ty {
             Type::String => return self.string(cells.text(row), out),
             Type::Bytes if matches!(kind, Kind::Text | Kind::Json | Kind::Enum | Kind::Set) => {
@@ -218,10 +233,7 @@ impl Literal {
                 number if is_integer(kind) && number.fract() != 0.0 => return Err(FRACTION),
                 // The server compares a FLOAT as the DOUBLE that it is exactly.
                 number if kind == Kind::Float && (number as f32).is_finite() => {
-                    text::write_double((self.as_stored_number(number) as f32).into(), out)
-                }
-                number if kind == Kind::Double && self.as_stored_number(number) != number => {
-                    text::write_double(self.as_stored_number(number), out)
+                    text::write_double((number as f32).into(), out)
                 }
                 _ => cells.write(row, ' ', out),
             },
@@ -293,12 +305,12 @@ impl Literal {
     }
 
     /// A `DOUBLE(M, D)` or `FLOAT(M, D)` rounds the fraction, half to even.
-    fn as_stored_number(&self, number: f64) -> f64 {
-        if self.purpose != Purpose::Delete || self.column.length == 0 || !self.type_name.contains(',') {
-            return number;
+    fn as_stored_number(&self, mut number: f64) -> f64 {
+        if self.type_name.contains(',') {
+            let (whole, factor) = (number.floor(), 10f64.powi(self.column.scale.into()));
+            number = whole + ((number - whole) * factor).round_ties_even() / factor;
         }
-        let (whole, factor) = (number.floor(), 10f64.powi(self.column.scale.into()));
-        whole + ((number - whole) * factor).round_ties_even() / factor
+        if self.column.kind == Kind::Float { (number as f32).into() } else { number }
     }
 
     fn as_stored<'a>(&self, text: &'a str) -> Cow<'a, str> {
