@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use flott_connector_base::columns::{Builder, Cells};
-use flott_connector_base::write::collisions::collision;
+use flott_connector_base::write::collisions::{Rounding, collision};
 use flott_schema::{Error, Result};
 use flott_types::{Type, ZoneId};
 
@@ -89,10 +89,10 @@ pub trait Connection: Send {
         self.upsert(table, fields, key, rows)
     }
 
-    /// Whether a time with too many digits is rounded. Otherwise they are cut off.
+    /// What the column keeps of a key, if it may store two as one.
     #[doc(hidden)]
-    fn rounds_times(&self) -> bool {
-        true
+    fn rounding(&self, _key: &Field) -> Option<Rounding> {
+        None
     }
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()>;
@@ -137,7 +137,8 @@ pub trait Connection: Send {
 #[doc(hidden)]
 pub fn other_spelling(columns: &[&Field], remedy: &str) -> Error {
     let names = Vec::from_iter(columns.iter().map(|field| &*field.column.name)).join("' or '");
-    collision(&format!("the column '{names}' ignores case, accents or trailing spaces"), remedy)
+    let remedy = format!("{remedy}, or delete that row if an earlier job has left it");
+    collision(&format!("the column '{names}' ignores case, accents or trailing spaces"), &remedy)
 }
 
 /// A row of a result.

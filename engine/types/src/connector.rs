@@ -311,7 +311,7 @@ pub trait Write {
 
     /// The sink for a query that has one row for each key. It refuses two keys that its table takes for one.
     #[doc(hidden)]
-    fn keeping_keys_apart(&self, _order: KeyOrder) -> Option<Box<dyn Write>> {
+    fn keeping_keys_apart(&self, _check: KeyCheck) -> Option<Box<dyn Write>> {
         None
     }
 
@@ -330,12 +330,14 @@ pub trait Write {
     }
 }
 
-/// How a sink gets the two changes of a row whose key changes.
+/// How strictly a sink keeps keys apart.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyOrder {
-    DeletesFirst,
-    Any,
+#[derive(Clone, Copy, Debug)]
+pub struct KeyCheck {
+    /// Whether a key is refused if the table has it in another spelling, whose delete may yet come.
+    pub refuses_spellings: bool,
+    /// Whether a key that loses digits is written, unless it collides with a recent one.
+    pub may_round: bool,
 }
 
 /// When the changes of a key reach a sink. A replay after a failure may pass through other rows than the first attempt.

@@ -164,6 +164,8 @@ impl Revision {
     pub(crate) const REFUSES_GREEDY_ENDS: Revision = Revision(11);
     /// NaN equals nothing in an `OR` that is split into joins, and a row keeps its `-0.0` beside its key.
     pub(crate) const EXACT_FLOATS: Revision = Revision(12);
+    /// A sink refuses a key that its column would round.
+    pub(crate) const REFUSES_ROUNDED_KEYS: Revision = Revision(13);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -173,7 +175,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::EXACT_FLOATS
+        Revision::REFUSES_ROUNDED_KEYS
     }
 }
 

@@ -1,6 +1,6 @@
 //! Two keys of a query that the table takes for one.
 
-use super::support::refused;
+use super::support::{numbers, refused};
 use crate::servers::database::{self, Database, Product};
 use crate::servers::sql::{Script, run_sql};
 
@@ -49,14 +49,18 @@ fn postgres_refuses_a_second_key_for_a_row() {
             ("TEXT COLLATE folded", "STRING", ["true", "TRUE"]),
             ("TIMESTAMP(0)", "TIMESTAMP(3)", ["2024-01-01 00:00:00.6", "2024-01-01 00:00:01"]),
             ("REAL", "DOUBLE", ["16777216", "16777217"]),
+            ("UUID", "STRING", [&"a".repeat(32), &"A".repeat(32)]),
         ],
     );
+    db.run("DROP TABLE t; CREATE TABLE t (k TEXT, n INT); CREATE UNIQUE INDEX ON t (k COLLATE folded)");
+    refused(&counts(&db, "STRING", ["a", "A"], ""), &[COLLIDES]);
 }
 
 #[test]
 fn mysql_and_mariadb_refuse_a_second_key_for_a_row() {
     let Some((mysql, mariadb)) = database::mysql().zip(database::mariadb()) else { return };
     refuses(&mysql, &ROUNDED);
+    refuses(&mysql, &[("ENUM('a')", "STRING", ["a", "A"]), ("DOUBLE(5, 1)", "DOUBLE", ["1.26", "1.3"])]);
     for (db, fraction) in [(&mysql, "00.6"), (&mariadb, "01.6")] {
         refuses(
             db,
@@ -70,6 +74,74 @@ fn mysql_and_mariadb_refuse_a_second_key_for_a_row() {
                     [&format!("2024-01-01 00:00:{fraction}"), "2024-01-01 00:00:01"],
                 ),
             ],
+        );
+    }
+}
+
+#[test]
+fn a_query_is_checked_whatever_makes_its_keys() {
+    let Some(db) = database::mysql() else { return };
+    db.run("CREATE TABLE t (k VARCHAR(9) PRIMARY KEY, n INT)");
+    let rows = "(VALUES ('Berlin', TIMESTAMP '2024-01-01 00:00:00'), ('berlin', TIMESTAMP '2024-01-01 00:00:01')) v (k, ts)";
+    for query in [
+        format!("SELECT COALESCE(NULLIF(k, ''), '?'), COUNT(*) FROM {rows} GROUP BY k"),
+        format!("SELECT k, COUNT(*) FROM {rows} GROUP BY k, TUMBLE(ts, INTERVAL '1' DAY)"),
+    ] {
+        refused(
+            &format!(
+                "SET 'execution.runtime-mode' = 'batch'; {} INSERT INTO t {query}",
+                table(&db, "STRING", "")
+            ),
+            &[COLLIDES],
+        );
+    }
+}
+
+#[test]
+fn keys_that_change_their_spelling_in_several_tasks_end_right_or_are_refused() {
+    let Some(db) = database::mysql() else { return };
+    db.run("CREATE TABLE t (k VARCHAR(9) PRIMARY KEY, n INT)");
+    let ended = run_sql(&format!(
+        "SET 'parallelism.default' = '3'; {}; {}
+         INSERT INTO t SELECT IF(MAX(n) > 2000, 'k', 'K') || CAST(n % 2000 AS STRING), MAX(n) FROM numbers GROUP BY n % 2000",
+        numbers(4000, "'rows-per-second' = '8000'"),
+        table(&db, "STRING", ", 'sink.buffer-flush.max-rows' = '20'")
+    ));
+    match ended.code {
+        Some(0) => assert_eq!(db.value("SELECT COUNT(*) FROM t WHERE ASCII(k) = ASCII('k')"), "2000"),
+        _ => assert!(ended.stderr.contains(COLLIDES), "{ended:?}"),
+    }
+}
+
+#[test]
+fn an_endless_job_writes_no_key_that_would_be_rounded() {
+    let Some((source, target)) = Product::Postgres.database().zip(database::mysql()) else { return };
+    source.run("CREATE TABLE t (k timestamp(3) PRIMARY KEY, n INT); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES ('2024-01-01', 1)");
+    target.run("CREATE TABLE t (k DATETIME PRIMARY KEY, n INT)");
+    let mut script = Script::start(&format!(
+        "CREATE TABLE s (k TIMESTAMP(3) PRIMARY KEY NOT ENFORCED, n INT) WITH ({}); {} INSERT INTO t SELECT * FROM s",
+        source.cdc("t"),
+        table(&target, "TIMESTAMP(3)", "")
+    ));
+    let rows = |_: &Script| target.rows("SELECT MICROSECOND(k), n FROM t ORDER BY n");
+    script.eventually(rows, ["0|1"]);
+    source.run("INSERT INTO t VALUES ('2024-01-02 00:00:00.1', 2)");
+    script.wait_for("its key would be rounded");
+    target.run("ALTER TABLE t MODIFY k DATETIME(3)");
+    script.restore();
+    script.eventually(rows, ["0|1", "100000|2"]);
+}
+
+#[test]
+fn two_instants_with_one_local_time_collide() {
+    for (product, column) in [(Product::Postgres, "TIMESTAMP(3)"), (Product::Mysql, "DATETIME(3)")] {
+        let Some(db) = product.database() else { return };
+        db.run(&format!("CREATE TABLE t (k {column} PRIMARY KEY, n INT)"));
+        let query = "SELECT TO_TIMESTAMP_LTZ(s, 0), COUNT(*) FROM (VALUES (1729987200), (1729990800)) v (s) GROUP BY TO_TIMESTAMP_LTZ(s, 0)";
+        let table = table(&db, "TIMESTAMP_LTZ(3)", "");
+        refused(
+            &format!("SET 'table.local-time-zone' = 'Europe/Berlin'; {table} INSERT INTO t {query}"),
+            &[COLLIDES],
         );
     }
 }

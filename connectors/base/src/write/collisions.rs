@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
-use flott_types::connector::KeyOrder;
+use flott_types::connector::KeyCheck;
 
+pub use super::rounding::Rounding;
+use crate::columns::Cells;
 use crate::options::{OptionSpec, Options};
 
 pub const OPTIONS: &[OptionSpec] = &[OptionSpec::new(
@@ -23,28 +25,104 @@ const RECENT_KEYS: usize = 100_000;
 #[derive(Clone, Default)]
 pub struct Collisions {
     overwrites: bool,
+    check: Option<KeyCheck>,
     /// Shared by the tasks and attempts in a process, since two such keys need not go to one task.
-    armed: Option<(KeyOrder, Arc<Mutex<RecentKeys>>)>,
+    recent: Option<Arc<Mutex<RecentKeys>>>,
+}
+
+/// Why a key must not be written.
+#[derive(Clone, Copy)]
+pub enum Hazard {
+    Collides,
+    LosesDigits,
 }
 
 impl Collisions {
     pub fn new(options: &Options<'_>) -> Result<Self> {
         let overwrites = options.choice(OPTIONS[0].key, &[("refuse", false), ("overwrite", true)])?;
-        Ok(Collisions { overwrites: overwrites.unwrap_or(false), armed: None })
+        Ok(Collisions { overwrites: overwrites.unwrap_or(false), ..Collisions::default() })
     }
 
     #[must_use]
-    pub fn armed(&self, order: KeyOrder) -> Self {
-        Collisions { armed: (!self.overwrites).then(|| (order, Arc::default())), ..*self }
+    pub fn armed(&self, check: KeyCheck) -> Self {
+        let check = Some(check).filter(|_| !self.overwrites);
+        Collisions { check, recent: check.map(|_| Arc::default()), ..*self }
     }
 
-    /// Whether a row that spells a key differently is another key's, and not one whose delete is on its way.
+    /// A pipeline has too many tables to remember their keys.
+    pub fn of_pipeline() -> Self {
+        Collisions {
+            check: Some(KeyCheck { refuses_spellings: true, may_round: false }),
+            ..Collisions::default()
+        }
+    }
+
     pub fn refuses_spellings(&self) -> bool {
-        matches!(self.armed, Some((KeyOrder::DeletesFirst, _)))
+        self.check.is_some_and(|check| check.refuses_spellings)
     }
 
     pub fn recent(&self) -> Option<MutexGuard<'_, RecentKeys>> {
-        self.armed.as_ref().map(|(_, recent)| lock(recent))
+        self.recent.as_deref().map(lock)
+    }
+
+    /// `None` if no key can be refused. `roundings` has one for each column of the key.
+    pub fn judge<'a>(&'a self, roundings: &'a [Option<Rounding>]) -> Option<Judge<'a>> {
+        let may_round = roundings.iter().flatten().next().and(self.check)?.may_round;
+        Some(Judge { roundings, may_round, recent: self.recent(), stored: Vec::new(), own: Vec::new() })
+    }
+}
+
+/// Judges the keys of one request.
+pub struct Judge<'a> {
+    roundings: &'a [Option<Rounding>],
+    may_round: bool,
+    recent: Option<MutexGuard<'a, RecentKeys>>,
+    stored: Vec<u8>,
+    own: Vec<u8>,
+}
+
+impl Judge<'_> {
+    /// A delete with a hazard is left out, since its upsert was refused.
+    pub fn hazard(&mut self, key: &[Cells], row: usize, is_delete: bool) -> Option<Hazard> {
+        let mut loses_digits = false;
+        self.stored.clear();
+        self.own.clear();
+        for (cells, rounding) in key.iter().zip(self.roundings) {
+            if cells.is_null(row) {
+                return None;
+            }
+            cells.write_identity(row, &mut self.own);
+            match rounding {
+                Some(rounding) => loses_digits |= rounding.write(cells, row, &mut self.stored),
+                None => cells.write_identity(row, &mut self.stored),
+            }
+        }
+        if loses_digits && !self.may_round {
+            return Some(Hazard::LosesDigits);
+        }
+        (!self.recent.as_mut()?.admit(&self.stored, &self.own, is_delete)).then_some(Hazard::Collides)
+    }
+}
+
+impl Hazard {
+    /// `columns` are those of the key: each name, its type on the server, and its rounding.
+    pub fn error<'a>(
+        self,
+        columns: impl Iterator<Item = ((&'a str, &'a str), &'a Option<Rounding>)>,
+    ) -> Error {
+        let is_cause = |rounding: &Option<Rounding>| match rounding {
+            Some(Rounding::Case | Rounding::Padding(_)) => matches!(self, Hazard::Collides),
+            other => other.is_some(),
+        };
+        let causes = columns.filter(|(_, rounding)| is_cause(rounding));
+        let columns = Vec::from_iter(causes.map(|((name, ty), _)| format!("'{name}' is {ty}"))).join(", or ");
+        let (why, remedy) = (format!("the column {columns}"), "give it the declared type");
+        match self {
+            Hazard::Collides => collision(&why, &format!("{remedy}, and fill the table anew")),
+            Hazard::LosesDigits => Error::bad_input(format!(
+                "its key would be rounded, and could replace the row of another, since {why} ({remedy})"
+            )),
+        }
     }
 }
 
@@ -64,22 +142,35 @@ pub struct RecentKeys {
 impl RecentKeys {
     /// Whether the key `own` may write or delete the row that the table has under `stored`.
     pub fn admit(&mut self, stored: &[u8], own: &[u8], is_delete: bool) -> bool {
-        let (row, own) =
-            (self.hashers.each_ref().map(|one| one.hash_one(stored)), self.hashers[0].hash_one(own));
+        let (row, own) = self.hashes(stored, own);
         if self.newer.get(&row).or_else(|| self.older.get(&row)).is_some_and(|owner| *owner != own) {
             return false;
         }
         if is_delete {
             self.newer.remove(&row);
             self.older.remove(&row);
-            return true;
+        } else {
+            self.insert(row, own);
         }
+        true
+    }
+
+    /// Gives the row to `own`, whichever key has had it.
+    pub fn take(&mut self, stored: &[u8], own: &[u8]) {
+        let (row, own) = self.hashes(stored, own);
+        self.insert(row, own);
+    }
+
+    fn hashes(&self, stored: &[u8], own: &[u8]) -> ([u64; 2], u64) {
+        (self.hashers.each_ref().map(|one| one.hash_one(stored)), self.hashers[0].hash_one(own))
+    }
+
+    fn insert(&mut self, row: [u64; 2], own: u64) {
         if self.newer.len() >= RECENT_KEYS {
             std::mem::swap(&mut self.newer, &mut self.older);
             self.newer.clear();
         }
         self.newer.insert(row, own);
-        true
     }
 }
 

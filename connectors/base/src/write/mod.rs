@@ -2,7 +2,7 @@
 //!
 //! `buffer` decides what a request holds and when it is due. `sender` has retries and bad rows, and `writer` the thread.
 //! `fence` keeps earlier attempts out, and `repair` undoes what a retried request overwrites late.
-//! `collisions` is about two keys that a table takes for one.
+//! `collisions` is about two keys that a table takes for one, as by its `rounding`.
 //! A key goes to one task, which has one request in flight. A barrier waits until all earlier rows are written.
 
 mod buffer;
@@ -12,6 +12,7 @@ pub mod collisions;
 pub mod fence;
 mod repair;
 mod repair_state;
+mod rounding;
 mod sender;
 #[cfg(test)]
 mod tests;

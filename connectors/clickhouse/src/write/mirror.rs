@@ -9,6 +9,7 @@ use flott_connector_base::mirror::{
 };
 use flott_connector_base::options::Options;
 use flott_connector_base::retry::Stop;
+use flott_connector_base::write::collisions::Collisions;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
@@ -210,7 +211,8 @@ impl MirrorClient for Session {
         let Session { shared, client, tables } = self;
         let (write, target, plan, memory) = tables.get(table, || {
             let info = shared.declared(table);
-            let write = TableWrite::new(&info, &Options::declared(&info.options, GROUPS.into())?)?;
+            let mut write = TableWrite::new(&info, &Options::declared(&info.options, GROUPS.into())?)?;
+            write.collisions = Collisions::of_pipeline();
             let target = Target::with_client(&write.address, client.clone())?;
             let (plan, mut memory) = (Plan::new(&write, &target.table, false)?, Memory::default());
             let at = plan.slots.iter().position(|slot| slot.role == Role::Version);

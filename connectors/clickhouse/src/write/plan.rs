@@ -1,5 +1,6 @@
 //! Decides what is written to each column, and which changes a table can take. It asks no server.
 
+use flott_connector_base::write::collisions::Rounding;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
@@ -42,8 +43,8 @@ pub struct Plan {
     pub slots: Vec<Slot>,
     /// Writing a row twice does no harm.
     pub replaces: bool,
-    /// The slots of the key that can store two declared values as one.
-    pub rounded: Vec<usize>,
+    /// For each column of the key, if rows are replaced.
+    pub roundings: Vec<Option<Rounding>>,
     /// The refusal of an update or delete, if the table cannot take it.
     pub no_updates: Option<String>,
     pub no_deletes: Option<String>,
@@ -58,7 +59,7 @@ impl Plan {
             layout,
             slots: Vec::new(),
             replaces: false,
-            rounded: Vec::new(),
+            roundings: Vec::new(),
             no_updates: None,
             no_deletes: None,
             warnings: Vec::new(),
@@ -77,15 +78,18 @@ impl Plan {
     }
 }
 
-fn rounds(kind: &Kind, declared: &Type) -> bool {
-    match (kind.plain(), declared) {
-        (Kind::DateTime(_), Type::Timestamp(digits) | Type::TimestampLtz(digits)) => *digits > 0,
-        (Kind::DateTime64(kept, _), Type::Timestamp(digits) | Type::TimestampLtz(digits)) => digits > kept,
-        (Kind::Float32, Type::Float) | (Kind::Float64, Type::Float | Type::Double) => false,
-        (Kind::Float32 | Kind::Float64, _) | (Kind::Number(_), Type::Float | Type::Double) => true,
-        (Kind::DateTime(_) | Kind::DateTime64(..), Type::String) => true,
-        _ => false,
-    }
+/// The encoder refuses a decimal with too many digits, and a date with a time.
+fn rounding(kind: &Kind, declared: &Type) -> Option<Rounding> {
+    let kept = match (kind.plain(), declared) {
+        (Kind::Uuid, Type::String) => return Some(Rounding::Case),
+        (Kind::DateTime(_), _) => Type::Timestamp(0),
+        (Kind::DateTime64(digits, _), _) => Type::Timestamp(*digits),
+        (Kind::Float32, _) => Type::Float,
+        (Kind::Float64, _) => Type::Double,
+        (Kind::Number(number), Type::Float | Type::Double | Type::String) => Type::Decimal(38, number.scale),
+        _ => return None,
+    };
+    Rounding::between(declared, &kept, None, false)
 }
 
 struct Planner<'a> {
@@ -234,11 +238,11 @@ impl<'a> Planner<'a> {
         }
         self.check_sharding()?;
         self.plan.replaces = true;
-        let is_rounded = |at: &usize| {
-            let Slot { kind, column, .. } = &self.plan.slots[*at];
-            column.is_some_and(|at| self.write.key.contains(&at) && rounds(kind, &self.write.columns[at].ty))
+        let rounding = |at: &usize| {
+            let slot = self.plan.slots.iter().find(|slot| slot.column == Some(*at))?;
+            rounding(&slot.kind, &self.write.columns[*at].ty)
         };
-        self.plan.rounded = (0..self.plan.slots.len()).filter(is_rounded).collect();
+        self.plan.roundings = self.write.key.iter().map(rounding).collect();
         let version = self.assign(special.first(), Role::Version);
         // Between partitions, the later of two equal versions need not win.
         let has_version = version.is_some_and(|slot| {

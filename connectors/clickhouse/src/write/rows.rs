@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use flott_connector_base::columns::Cells;
-use flott_connector_base::write::collisions::collision;
+use flott_connector_base::columns::{Cells, picked};
+use flott_connector_base::write::collisions::Hazard;
 use flott_connector_base::write::{Refused, is_delete};
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::stable_hash::stable_hash;
@@ -52,23 +52,20 @@ pub struct Encoded {
 
 pub fn encode(write: &TableWrite, plan: &Plan, memory: &mut Memory, batch: &ChangeBatch) -> Result<Encoded> {
     let cells = Cells::of_columns(&write.columns, batch.columns())?.children;
+    let mut judge = write.collisions.judge(&plan.roundings).map(|judge| (judge, picked(&cells, &write.key)));
     let mut rows = RowEncoder { write, plan, memory, cells, encoder: Encoder::default(), key: Vec::new() };
-    let (mut out, mut own) = (Encoded::default(), Vec::new());
-    let mut recent = plan.rounded.first().and_then(|_| write.collisions.recent());
+    let mut out = Encoded::default();
     for row in 0..batch.len() {
         let (change, start) = (batch.kinds().get(row), out.bytes.len());
         if !rows.is_written(row, change)? {
             continue;
         }
-        if let Some(recent) = &mut recent {
-            own.clear();
-            write.key.iter().for_each(|at| rows.cells[*at].write_identity(row, &mut own));
-            if rows.read_key(row) && !recent.admit(&rows.key, &own, is_delete(change)) {
-                out.refused.extend(
-                    (!is_delete(change)).then(|| Refused { row: row as u32, error: rows.rounded_alike() }),
-                );
-                continue;
-            }
+        if let Some(hazard) =
+            judge.as_mut().and_then(|(judge, key)| judge.hazard(key, row, is_delete(change)))
+        {
+            let refused = || Refused { row: row as u32, error: refusal(write, plan, hazard) };
+            out.refused.extend((!is_delete(change)).then(refused));
+            continue;
         }
         match rows.put(row, is_delete(change), &mut out.bytes) {
             Ok(()) => out.rows += 1,
@@ -79,6 +76,15 @@ pub fn encode(write: &TableWrite, plan: &Plan, memory: &mut Memory, batch: &Chan
         }
     }
     Ok(out)
+}
+
+#[cold]
+fn refusal(write: &TableWrite, plan: &Plan, hazard: Hazard) -> Error {
+    let column = |at: &usize| {
+        let slot = plan.slots.iter().position(|slot| slot.column == Some(*at));
+        slot.map_or(("", ""), |at| (&*plan.layout.columns[at].0, &*plan.layout.columns[at].1))
+    };
+    hazard.error(write.key.iter().map(column).zip(&plan.roundings))
 }
 
 struct RowEncoder<'a> {
@@ -118,16 +124,13 @@ impl RowEncoder<'_> {
         Ok(!is_delete(change))
     }
 
-    /// Returns whether it fits its columns.
-    fn read_key(&mut self, row: usize) -> bool {
-        let mut fits = true;
+    fn read_key(&mut self, row: usize) {
         self.key.clear();
         for slot in &self.plan.slots {
             if let Some(at) = slot.column.filter(|at| self.write.key.contains(at)) {
-                fits &= self.encoder.put(&slot.kind, &mut self.cells[at], row, &mut self.key).is_ok();
+                _ = self.encoder.put(&slot.kind, &mut self.cells[at], row, &mut self.key);
             }
         }
-        fits
     }
 
     #[inline]
@@ -190,13 +193,6 @@ impl RowEncoder<'_> {
     fn is_skipped(&self, slot: &Slot, column: usize, row: usize) -> bool {
         let cells = &self.cells[column];
         offsets(&slot.kind, cells, row).is_some_and(|mut all| all.next().is_none() && cells.ty != Type::Date)
-    }
-
-    #[cold]
-    fn rounded_alike(&self) -> Error {
-        let columns = self.plan.rounded.iter().map(|at| &self.plan.layout.columns[*at]);
-        let columns = Vec::from_iter(columns.map(|(name, ty)| format!("'{name}' is {ty}")));
-        collision(&format!("the column {}", columns.join(", or ")), "use a table with a wider type there")
     }
 
     #[cold]

@@ -5,7 +5,7 @@ use flott_dataflow::columnar::{ChangeBatch, KeyColumn};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::Sink;
 use flott_schema::Result;
-use flott_types::connector::{Changelog, Delivery, KeyOrder, Write};
+use flott_types::connector::{Changelog, Delivery, KeyCheck, Write};
 
 use super::block::Staged;
 use super::commit::Commits;
@@ -34,8 +34,8 @@ impl Write for TableWrite {
         }
     }
 
-    fn keeping_keys_apart(&self, order: KeyOrder) -> Option<Box<dyn Write>> {
-        Some(Box::new(TableWrite { collisions: self.collisions.armed(order), ..self.clone() }))
+    fn keeping_keys_apart(&self, check: KeyCheck) -> Option<Box<dyn Write>> {
+        Some(Box::new(TableWrite { collisions: self.collisions.armed(check), ..self.clone() }))
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {

@@ -11,7 +11,7 @@ use flott_connectors::OnBadRecord;
 use flott_dataflow::api::ChangeStream;
 use flott_dataflow::columnar::KeyColumn;
 use flott_schema::{Error, Result};
-use flott_types::connector::{Changelog, Delivery, KeyOrder, TableInfo, Write};
+use flott_types::connector::{Changelog, Delivery, KeyCheck, TableInfo, Write};
 use flott_types::{Column, Type};
 
 use super::address::{Addressed, Addressing};
@@ -73,7 +73,8 @@ impl IndexWrite {
             delimiter,
             index,
             // Flott makes the ids, so no query can mean them to collide.
-            collisions: Collisions::new(options)?.armed(KeyOrder::Any),
+            collisions: Collisions::new(options)?
+                .armed(KeyCheck { refuses_spellings: false, may_round: true }),
         });
         Ok(IndexWrite {
             delivery,

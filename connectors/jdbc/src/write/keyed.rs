@@ -4,14 +4,13 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use flott_connector_base::columns::{Cells, picked};
-use flott_connector_base::write::collisions::{Collisions, collision};
+use flott_connector_base::write::collisions::{Collisions, Rounding};
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
 use super::options::TableWrite;
-use super::rounding::Rounding;
 use crate::driver::{Connection, Field, Relation, Values};
 use crate::table::quoted;
 
@@ -47,7 +46,7 @@ impl Keyed {
                 quoted(connection, &relation.schema, &relation.name)
             )));
         }
-        let roundings = key.iter().map(|at| Rounding::of(&fields[*at], connection.rounds_times())).collect();
+        let roundings = key.iter().map(|at| connection.rounding(&fields[*at])).collect();
         Ok(Keyed { relation, fields, key, collisions: write.collisions.clone(), roundings })
     }
 
@@ -93,35 +92,6 @@ impl Keyed {
         }
     }
 
-    /// The positions whose rows no other key is known to have, if some have one.
-    fn without_collisions(&self, keys: &[Cells], positions: &[u32], is_delete: bool) -> Option<Vec<u32>> {
-        self.roundings.iter().flatten().next()?;
-        let (mut recent, mut stored, mut own) = (self.collisions.recent()?, Vec::new(), Vec::new());
-        let is_admitted = |row: &u32| {
-            stored.clear();
-            own.clear();
-            for (cells, rounding) in keys.iter().zip(&self.roundings) {
-                cells.write_identity(*row as usize, &mut own);
-                match rounding {
-                    Some(rounding) => rounding.write(cells, *row as usize, &mut stored),
-                    None => cells.write_identity(*row as usize, &mut stored),
-                }
-            }
-            recent.admit(&stored, &own, is_delete)
-        };
-        Some(Vec::from_iter(positions.iter().copied().filter(is_admitted)))
-            .filter(|all| all.len() < positions.len())
-    }
-
-    #[cold]
-    fn rounded_alike(&self) -> Error {
-        let rounded = self.key.iter().zip(&self.roundings).filter(|(_, rounding)| rounding.is_some());
-        let describe =
-            |Field { column, ty }: &Field| format!("'{}' is {} and not {ty}", column.name, column.type_name);
-        let columns = Vec::from_iter(rounded.map(|(at, _)| describe(&self.fields[*at]))).join(", or ");
-        collision(&format!("the column {columns}"), "widen it")
-    }
-
     /// Like the others, it takes at least one position.
     pub fn delete(
         &self,
@@ -130,7 +100,11 @@ impl Keyed {
         positions: &[u32],
     ) -> Result<()> {
         let (mut keys, fields) = self.keys(rows, positions)?;
-        match self.without_collisions(&keys, positions, true).as_deref().unwrap_or(positions) {
+        let mut positions = positions.to_vec();
+        if let Some(mut judge) = self.collisions.judge(&self.roundings) {
+            positions.retain(|row| judge.hazard(&keys, *row as usize, true).is_none());
+        }
+        match &positions[..] {
             [] => Ok(()),
             rows => connection.delete(&self.relation, &fields, Values { columns: &mut keys, rows }),
         }
@@ -153,8 +127,12 @@ impl Keyed {
         positions: &[u32],
         deletes_follow: bool,
     ) -> Result<()> {
-        if self.without_collisions(&self.keys(rows, positions)?.0, positions, false).is_some() {
-            return Err(self.rounded_alike());
+        let (keys, fields) = self.keys(rows, positions)?;
+        if let Some(mut judge) = self.collisions.judge(&self.roundings)
+            && let Some(hazard) = positions.iter().find_map(|row| judge.hazard(&keys, *row as usize, false))
+        {
+            let columns = fields.iter().map(|Field { column, .. }| (&*column.name, &*column.type_name));
+            return Err(hazard.error(columns.zip(&self.roundings)));
         }
         let values = Values { columns: &mut self.cells(rows)?, rows: positions };
         match self.collisions.refuses_spellings() && !deletes_follow {

@@ -8,9 +8,10 @@ use flott_connector_base::mirror::{
     Attempt, Ddl, Described, Field, Layout, Mirror, MirrorClient, Origin, Prepared, TableName, Traits,
 };
 use flott_connector_base::options::Options;
+use flott_connector_base::write::collisions::Collisions;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::{ErrorKind, Result};
-use flott_types::connector::{KeyOrder, Lookup};
+use flott_types::connector::Lookup;
 use flott_types::{Type, ZoneId};
 
 use super::TableWrite;
@@ -148,7 +149,10 @@ impl Client {
             let info = declared(table);
             let options = Options::declared(&info.options, options::of_table())?;
             let found = Table::new(&info, &options, &*shared.dialect.driver(), &shared.url)?;
-            let write = TableWrite::new(found, &info, &options)?.armed(KeyOrder::DeletesFirst);
+            let write = TableWrite {
+                collisions: Collisions::of_pipeline(),
+                ..TableWrite::new(found, &info, &options)?
+            };
             Ok((Keyed::find(connection, &write)?, 0))
         })?;
         if !std::mem::replace(is_open, true) {

@@ -1,6 +1,6 @@
 //! The sink. `target` is the table on the server, and `keyed` writes to one with a key: for `atomic`, which commits all
 //! such tables of a database together, or for `upsert`, which writes key by key. `marker` keeps earlier attempts out.
-//! `rounding` tells which keys a table takes for one. `mirror` is the target of a pipeline.
+//! `mirror` is the target of a pipeline.
 //!
 //! Appends are exactly once without two-phase commit. Writers (`append`) stage their rows in a table of Flott's own
 //! (`log`). When a checkpoint is complete, `commit` moves them: one transaction deletes a staged chunk and appends its
@@ -14,7 +14,6 @@ mod log;
 mod marker;
 pub mod mirror;
 mod options;
-mod rounding;
 mod sink;
 mod target;
 mod upsert;

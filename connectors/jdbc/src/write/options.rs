@@ -8,7 +8,7 @@ use flott_connector_base::write::Buffering;
 use flott_connector_base::write::collisions::Collisions;
 use flott_connectors::OnBadRecord;
 use flott_schema::Result;
-use flott_types::connector::{KeyOrder, TableInfo};
+use flott_types::connector::TableInfo;
 
 use crate::table::Table;
 
@@ -59,9 +59,5 @@ impl TableWrite {
         }
         let (key, collisions) = (info.primary_key.clone(), Collisions::new(options)?);
         Ok(TableWrite { table, key, guarantee, on_bad_row, buffering, collisions, node })
-    }
-
-    pub(super) fn armed(&self, order: KeyOrder) -> Self {
-        TableWrite { collisions: self.collisions.armed(order), ..self.clone() }
     }
 }

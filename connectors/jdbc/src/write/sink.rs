@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flott_connector_base::write::{Destination, UpsertSink};
 use flott_dataflow::api::ChangeStream;
 use flott_schema::Result;
-use flott_types::connector::{Changelog, Delivery, KeyOrder, Write};
+use flott_types::connector::{Changelog, Delivery, KeyCheck, Write};
 use flott_types::held::JointWrite;
 
 use super::append::AppendSink;
@@ -59,8 +59,8 @@ impl Write for TableWrite {
         Some(JointWrite { group, member, build: super::atomic::build })
     }
 
-    fn keeping_keys_apart(&self, order: KeyOrder) -> Option<Box<dyn Write>> {
-        Some(Box::new(self.armed(order)))
+    fn keeping_keys_apart(&self, check: KeyCheck) -> Option<Box<dyn Write>> {
+        Some(Box::new(TableWrite { collisions: self.collisions.armed(check), ..self.clone() }))
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {

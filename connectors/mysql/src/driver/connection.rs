@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flott_connector_base::columns::Cells;
+use flott_connector_base::write::collisions::Rounding;
 use flott_jdbc::{Constraints, Driver, EachRow, Field, Relation, Server, ServerColumn, Url, Values};
 use flott_schema::{ErrorKind, Result};
 use flott_types::connector::TableConnector;
@@ -13,7 +14,7 @@ use super::session::Session;
 use super::url::Address;
 use super::{reads, tables, writes};
 use crate::client::{Connection, Settings, optional, quote};
-use crate::values::Kind;
+use crate::values::{Description, Kind};
 
 const DUPLICATE_KEY: u16 = 1062;
 
@@ -154,8 +155,18 @@ impl flott_jdbc::Connection for Session {
         writes::upsert(self, table, fields, (key, true), rows)
     }
 
-    fn rounds_times(&self) -> bool {
-        !self.client.version().is_mariadb
+    fn rounding(&self, Field { column, ty }: &Field) -> Option<Rounding> {
+        let own = Description::of_catalog("", &column.type_name, None);
+        let (is_text, is_nearest) = (*ty == Type::String, !self.client.version().is_mariadb);
+        // A TIMESTAMP holds instants, and takes no time that the server's clocks skip.
+        let zone = Some(self.address.reading.zone).filter(|_| own.kind != Kind::Timestamp);
+        match own.kind {
+            Kind::Enum if is_text => Some(Rounding::Case),
+            Kind::Text if is_text && column.type_name.starts_with("char(") => Some(Rounding::Padding(b' ')),
+            Kind::Binary if is_text || *ty == Type::Bytes => Some(Rounding::Padding(0)),
+            Kind::Float | Kind::Double if column.type_name.contains(',') => Some(Rounding::Digits(own.scale)),
+            _ => Rounding::between(ty, &column.natural, zone, is_nearest),
+        }
     }
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {

@@ -2,12 +2,14 @@
 
 use std::collections::HashMap;
 
+use flott_connector_base::write::collisions::Rounding;
 use flott_jdbc::{Constraints, EachRow, Field, Relation, ServerColumn, Values};
 use flott_schema::Result;
-use flott_types::ZoneId;
+use flott_types::{Type, ZoneId};
 
 use super::tables::{self, first_column};
 use crate::client::{Connection, Parameter, quote_name};
+use crate::values::Kind;
 
 pub struct Session {
     pub connection: Connection,
@@ -104,6 +106,16 @@ impl flott_jdbc::Connection for Session {
     ) -> Result<()> {
         self.check_types(table, fields)?;
         self.merge(table, fields, (key, true), rows)
+    }
+
+    fn rounding(&self, Field { column, ty }: &Field) -> Option<Rounding> {
+        match tables::kind(column) {
+            Kind::Uuid if *ty == Type::String => Some(Rounding::Case),
+            Kind::Char if *ty == Type::String => Some(Rounding::Padding(b' ')),
+            // Without a scale, it keeps all digits.
+            Kind::Numeric if !column.is_comparable => None,
+            _ => Rounding::between(ty, &column.natural, Some(self.zone), true),
+        }
     }
 
     fn delete(&mut self, table: &Relation, key: &[Field], keys: Values<'_>) -> Result<()> {

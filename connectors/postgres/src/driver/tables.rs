@@ -70,7 +70,11 @@ pub fn relation(connection: &mut Connection, schema: Option<&str>, name: &str) -
     };
     let oid = [cell(&row, 0)];
     let folds = match connection.version() {
-        12.. => "EXISTS (SELECT FROM pg_collation WHERE oid = attcollation AND NOT collisdeterministic)",
+        12.. => {
+            "EXISTS (SELECT FROM pg_collation WHERE NOT collisdeterministic AND (oid = attcollation OR oid IN (\
+             SELECT id FROM pg_index, unnest(indkey::int2[], indcollation::oid[]) part (number, id) \
+             WHERE indrelid = attrelid AND indisunique AND number = attnum)))"
+        }
         _ => "false",
     };
     let identity = if connection.version() >= 10 { "attidentity" } else { "''" };

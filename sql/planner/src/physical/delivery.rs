@@ -13,7 +13,7 @@ use flott_schema::Result;
 use flott_syntax::is_secret_option;
 use flott_table::hold::FormerHold;
 use flott_table::stateful::{Runner, Signature};
-use flott_types::connector::{Delivery, KeyOrder, Write};
+use flott_types::connector::{Delivery, KeyCheck, Write};
 use flott_types::held::{HeldTable, JointInput, JointWrite, Rules, hold};
 use flott_types::{Type, ZoneId};
 
@@ -24,6 +24,7 @@ use super::plan::Plan;
 use super::shared_tables::Role;
 use super::stateless::NotNull;
 use crate::letter_scan::is_sender;
+use crate::settings::Revision;
 use crate::table::Sink;
 
 /// Each checkpoint ends their files, so a job with one of them asks for checkpoints only this often.
@@ -171,21 +172,34 @@ impl Plan {
         copies
     }
 
-    /// `None` for rows that are only inserted and may share a key. The table decides which of those replace each other.
+    /// `None` for a copy of rows without a key. The table decides which of those replace each other.
     fn keeping_keys_apart(&self, (at, sink): (usize, &Sink), route: &Route) -> Option<Box<dyn Write>> {
         let ((node, inputs), key) = (&self.nodes[at], &sink.info.primary_key);
+        // For each node, whether rows are combined on the way to it, and whether a row may get another key.
+        let mut paths = Vec::<(bool, bool)>::new();
+        for (node, inputs) in &self.nodes[..=at] {
+            let own = match node.step {
+                Step::Scan(_) | Step::Stream(_) => (false, node.retracts()),
+                Step::Stateful { .. } | Step::Batch(_) | Step::HashJoin(_) => {
+                    (true, inputs.iter().any(|input| self.nodes[*input].0.retracts()))
+                }
+                _ => (false, false),
+            };
+            paths.push(
+                inputs.iter().fold(own, |all, input| (all.0 | paths[*input].0, all.1 | paths[*input].1)),
+            );
+        }
+        let (combines, moves_rows) = paths[at];
         let is_unique = self.nodes[inputs[0]].0.keys.iter().any(|own| own.is_within(key));
-        if key.is_empty() || !node.retracts() && !is_unique {
+        if key.is_empty() || !(combines || is_unique || node.retracts()) {
             return None;
         }
-        let mut follows_changes = Vec::<bool>::new();
-        for (node, inputs) in &self.nodes[..=at] {
-            let has_changes = matches!(node.step, Step::Scan(_) | Step::Stream(_)) && node.retracts();
-            follows_changes.push(has_changes || inputs.iter().any(|input| follows_changes[*input]));
-        }
-        // The two changes of a key that a source has changed may pass through different tasks.
-        let may_overtake = follows_changes[at] && node.retracts() && !matches!(route, Route::Joint(_));
-        sink.write.keeping_keys_apart(if may_overtake { KeyOrder::Any } else { KeyOrder::DeletesFirst })
+        // The upsert of such a row may overtake its delete. An endless job would then fail again and again.
+        let may_overtake = moves_rows && node.retracts() && !matches!(route, Route::Joint(_));
+        let refuses_spellings = node.is_bounded || !may_overtake;
+        // An endless job outlasts its process, and with it the memory of recent keys.
+        let may_round = node.is_bounded || self.settings.revision < Revision::REFUSES_ROUNDED_KEYS;
+        sink.write.keeping_keys_apart(KeyCheck { refuses_spellings, may_round })
     }
 
     pub(super) fn add_sink(
