@@ -1,6 +1,7 @@
 //! The commands of one change. It does no I/O and reads no clock.
 
 use flott_connector_base::columns::Cells;
+use flott_connector_base::write::collisions::RecentKeys;
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::RowKind;
 
@@ -41,11 +42,13 @@ pub struct Encoder {
     expiry: Option<Words>,
     key: Vec<u8>,
     word: Vec<u8>,
+    /// For `hmset`, the row that has last set each field.
+    fields: RecentKeys,
 }
 
 impl Encoder {
     pub fn new(encoding: Encoding) -> Self {
-        Encoder { encoding, expiry: None, key: Vec::new(), word: Vec::new() }
+        Encoder { encoding, expiry: None, key: Vec::new(), word: Vec::new(), fields: RecentKeys::default() }
     }
 
     pub fn set_time(&mut self, now_ms: i64) {
@@ -69,7 +72,11 @@ impl Encoder {
         let (key, has_no_value) =
             (&self.key[..], layout.part(Role::Value).is_some_and(|value| row.is_null(value)));
         match (command.effect, command.holds) {
-            (Effect::Put, Holds::Pairs | Holds::Row) => row.hash(key, retracts, out)?,
+            (Effect::Put, Holds::Pairs) => {
+                let taken = row.claim_fields(key, retracts, &mut self.fields)?;
+                row.hash(key, retracts, &taken, out)?
+            }
+            (Effect::Put, Holds::Row) => row.hash(key, retracts, &[], out)?,
             (Effect::Put, _) if has_no_value && *keeps_existing && !retracts => return Ok(()),
             (Effect::Put, _) if retracts || has_no_value => return row.remove(key, out),
             (Effect::Put, Holds::Text) => {
@@ -212,16 +219,45 @@ impl Row<'_> {
         Ok(())
     }
 
-    /// Sets the fields that have a value, and removes the table's others. Fields of other writers stay.
-    fn hash(&mut self, key: &[u8], retracts: bool, out: &mut Pipeline) -> Encoded {
+    /// An update that renames one field is a delete and an insert, in any order, and both have the other fields.
+    /// For a delete, returns the columns whose fields another row has set since.
+    fn claim_fields(
+        &mut self,
+        key: &[u8],
+        retracts: bool,
+        fields: &mut RecentKeys,
+    ) -> Result<Vec<usize>, String> {
+        let (mut own, mut ends, mut taken) = (Vec::new(), vec![0], Vec::new());
+        if Self::values(self.layout).nth(1).is_none() {
+            return Ok(taken);
+        }
+        for at in Self::values(self.layout) {
+            let name = Part::Column(at - 1);
+            let name = self.word(&name)?;
+            own.extend(name.len().to_le_bytes().iter().chain(name));
+            ends.push(own.len());
+        }
+        for (at, name) in Self::values(self.layout).zip(ends.windows(2)) {
+            let field = [&own[name[0]..name[1]], key].concat();
+            if !retracts {
+                fields.take(&field, &own);
+            } else if !fields.admit(&field, &own, true) {
+                taken.push(at);
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Sets the fields that have a value, and removes the table's others unless they are `taken`. Fields of other writers stay.
+    fn hash(&mut self, key: &[u8], retracts: bool, taken: &[usize], out: &mut Pipeline) -> Encoded {
         let present = if retracts { 0 } else { self.count_values() };
         if present > 0 {
             self.add_values(out.command("HSET", key, 2 * present))?;
         }
-        let absent = Self::values(self.layout).count() - present;
+        let absent = Self::values(self.layout).count() - present - taken.len();
         if absent > 0 {
             out.command("HDEL", key, absent);
-            for at in Self::values(self.layout) {
+            for at in Self::values(self.layout).filter(|at| !taken.contains(at)) {
                 if retracts || self.is_null(&Part::Column(at)) {
                     self.field(at, out)?;
                 }
