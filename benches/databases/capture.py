@@ -99,4 +99,4 @@ def reading(database: Database, work: Path, rows: int, wanted: set[str]) -> Iter
         peer_speed = warm_speed(peer, logged)
     with flott(sql, work / "log", ["-s", str(last_checkpoint(work / "snapshot"))]) as job:
         wait_for_count(job, logged.stop)
-        yield figure("log", rows / job.cpu_seconds(), peer_speed, 10)
+        yield figure("log", rows / job.cpu_seconds(), peer_speed, 15)

@@ -107,6 +107,11 @@ fn many_rows_are_appended_as_few_are() {
         ("numeric(9, 1)", "DECIMAL(12, 4)", "-10000", "0"),
         ("timestamp(0)", "TIMESTAMP(0)", "0001-01-01", "9999-12-31 23:59:59"),
         ("float8", "DOUBLE", "-0", "NaN"),
+        ("numeric", "STRING", "-0.000012300", "1234567890123456789012345678901234567"),
+        ("date", "STRING", "0001-01-01", "2024-02-29"),
+        ("date", "STRING", "0001-01-01 BC", "2024-02-29"),
+        ("timestamp", "STRING", "1969-12-31 23:59:59.999999", "2024-01-01"),
+        ("timestamptz", "STRING", "1900-01-01 00:00:00.5+05", "9999-12-31 23:59:59Z"),
     ];
     let columns = Vec::from_iter(COLUMNS.iter().chain(&more).enumerate());
     let (mut tables, mut inserts) =

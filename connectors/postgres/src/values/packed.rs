@@ -28,6 +28,11 @@ pub enum Packing {
     Time,
     /// With so many digits.
     Timestamp(u8),
+    /// A pipeline holds these three as the source's text, since they may be NaN or infinite.
+    NumericText,
+    DateText,
+    /// With what follows the time.
+    TimestampText(&'static str),
 }
 
 impl Packing {
@@ -51,6 +56,15 @@ impl Packing {
             | (Type::Bytes, Kind::Bytea) => Packing::Bytes,
             (Type::String, Kind::Jsonb) => Packing::Jsonb,
             (Type::String, Kind::Uuid) if all(&|row| uuid(values.text(row)).is_some()) => Packing::Uuid,
+            (Type::String, Kind::Numeric) if all(&|row| number(values.text(row)).is_some()) => {
+                Packing::NumericText
+            }
+            (Type::String, Kind::Date) if all(&|row| day(values.text(row)).is_some()) => Packing::DateText,
+            (Type::String, Kind::Timestamp | Kind::TimestampTz) => {
+                let zone = if *kind == Kind::TimestampTz { "+00" } else { "" };
+                all(&|row| micros(values.text(row), zone).is_some())
+                    .then_some(Packing::TimestampText(zone))?
+            }
             (Type::Date, Kind::Date) if all(&|row| SECONDS.contains(&(values.word(row) * DAY_SECONDS))) => {
                 Packing::Date
             }
@@ -89,6 +103,14 @@ impl Packing {
             Packing::Date => {
                 out.extend(((values.word(row) - EPOCH_SECONDS / DAY_SECONDS) as i32).to_be_bytes())
             }
+            Packing::NumericText => {
+                let (unscaled, scale) = number(values.text(row)).unwrap_or_default();
+                write_numeric(unscaled, scale, out)
+            }
+            Packing::DateText => out.extend(day(values.text(row)).unwrap_or_default().to_be_bytes()),
+            Packing::TimestampText(zone) => {
+                out.extend(micros(values.text(row), zone).unwrap_or_default().to_be_bytes())
+            }
             Packing::Time => out.extend((values.word(row) * 1000).to_be_bytes()),
             Packing::Timestamp(digits) => {
                 let (seconds, nanos) = text::split_timestamp(values.word(row), digits);
@@ -98,6 +120,31 @@ impl Packing {
         let length = (out.len() - start) as u32;
         out[start - 4..start].copy_from_slice(&length.to_be_bytes());
     }
+}
+
+/// The unscaled value and the scale of plain digits.
+#[inline]
+fn number(text: &str) -> Option<(i128, u8)> {
+    let scale = text.bytes().rev().position(|byte| byte == b'.').unwrap_or(0);
+    let is_plain = text.len() <= 38 && !text.bytes().any(|byte| byte.is_ascii_alphabetic());
+    Some((is_plain.then(|| text::parse_decimal(text, 38, scale as u8))??, scale as u8))
+}
+
+/// Since the server's epoch.
+#[inline]
+fn day(text: &str) -> Option<i32> {
+    let day = text::parse_date(text).filter(|day| SECONDS.contains(&(i64::from(*day) * DAY_SECONDS)))?;
+    Some(day - (EPOCH_SECONDS / DAY_SECONDS) as i32)
+}
+
+/// Since the server's epoch. The server would round a longer fraction.
+#[inline]
+fn micros(text: &str, zone: &str) -> Option<i64> {
+    let local =
+        text.strip_suffix(zone).filter(|local| !local.bytes().rev().skip(7).any(|byte| byte == b'.'))?;
+    let micros =
+        text::parse_timestamp(local, 6).filter(|micros| SECONDS.contains(&micros.div_euclid(1_000_000)))?;
+    Some(micros - EPOCH_SECONDS * 1_000_000)
 }
 
 /// Of 32 hexadecimal digits, with the usual hyphens or none.
