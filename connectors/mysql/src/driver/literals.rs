@@ -290,10 +290,6 @@ impl Literal {
         Ok(())
     }
 
-    pub fn is_char(&self) -> bool {
-        self.padding == Padding::Trimmed
-    }
-
     /// The bits of a `SET`, which stores its labels once each, and in its own order.
     fn members(&self, text: &str) -> Option<u64> {
         let (labels, given) = (&self.column.labels, text.trim_end_matches(' ').split(','));

@@ -127,7 +127,7 @@ fn insert(
     let names: Vec<String> = fields.iter().map(|field| quote::name(&field.column.name)).collect();
     let head =
         format!("INSERT INTO {} ({}) VALUES ", quote::table(&table.schema, &table.name), names.join(", "));
-    let shape = Shape { head: &head, separator: ",", tail, rows_max: usize::MAX };
+    let shape = Shape { head: &head, separator: ",", again: None, tail, rows_max: usize::MAX };
     with_literals(session, fields, Purpose::Store, |client, literals| {
         shape.send(client, rows.rows, |row, sql| {
             for (at, (literal, cells)) in literals.iter_mut().zip(rows.columns.iter_mut()).enumerate() {
@@ -153,12 +153,18 @@ pub fn by_keys(session: &mut Session, head: &str, key: &[Field], keys: Values<'_
     let names: Vec<String> = key.iter().map(|field| quote::name(&field.column.name)).collect();
     let has_nulls = |cells: &Cells| keys.rows.iter().any(|row| cells.is_null(*row as usize));
     // Not all servers use an index for a list of rows.
-    let is_list = key.len() == 1 && !has_spellings(&key[0]) && !keys.columns.iter().any(has_nulls);
-    let list = format!("{head}{} IN (", names[0]);
+    let is_list = key.len() == 1 && !keys.columns.iter().any(has_nulls);
+    let (list, spellings) =
+        (format!("{head}{} IN (", names[0]), format!(") AND {} IN (", as_spelled(&key[0])));
     let shape = match is_list {
-        true => Shape { head: &list, separator: ",", tail: ")", rows_max: KEYS_PER_LIST },
-        false => Shape { head, separator: " OR ", tail: "", rows_max: KEYS_PER_OR },
+        true => {
+            let again = Some(&*spellings).filter(|_| has_spellings(&key[0]));
+            Shape { head: &list, separator: ",", again, tail: ")", rows_max: KEYS_PER_LIST }
+        }
+        false => Shape { head, separator: " OR ", again: None, tail: "", rows_max: KEYS_PER_OR },
     };
+    let spelled =
+        Vec::from_iter(key.iter().map(|field| (!is_list && has_spellings(field)).then(|| as_spelled(field))));
     let mut is_mixed = false;
     let deleted = with_literals(session, key, Purpose::Delete, |client, literals| {
         let sent = shape.send(client, keys.rows, |row, sql| {
@@ -173,17 +179,9 @@ pub fn by_keys(session: &mut Session, head: &str, key: &[Field], keys: Values<'_
                     return true;
                 }
                 let (start, has_literal) = (sql.len(), literal.write(cells, row, sql).is_ok());
-                if has_spellings(&key[at]) {
+                if let Some(spelled) = &spelled[at] {
                     let value = start..sql.len();
-                    // An SQL mode makes the server pad a CHAR.
-                    let trim = if literal.is_char() { "RTRIM" } else { "" };
-                    sql.extend([
-                        " AND CAST(",
-                        trim,
-                        "(CONVERT(",
-                        &names[at],
-                        " USING utf8mb4)) AS BINARY) = ",
-                    ]);
+                    sql.extend([" AND ", spelled, " = "]);
                     sql.extend_from_within(value);
                 }
                 has_literal
@@ -193,6 +191,12 @@ pub fn by_keys(session: &mut Session, head: &str, key: &[Field], keys: Values<'_
         sent
     });
     deleted.map_err(|error| if is_mixed { error.with_kind(ErrorKind::BadInput) } else { error })
+}
+
+/// The bytes of a key's column. An SQL mode makes the server pad a `CHAR`.
+fn as_spelled(Field { column, .. }: &Field) -> String {
+    let trim = if column.type_name.starts_with("char(") { "RTRIM" } else { "" };
+    format!("CAST({trim}(CONVERT({} USING utf8mb4)) AS BINARY)", quote::name(&column.name))
 }
 
 /// Runs a statement whose parameter is `bytes`.
@@ -244,6 +248,8 @@ fn with_literals(
 struct Shape<'a> {
     head: &'a str,
     separator: &'a str,
+    /// With it, the list follows a second time.
+    again: Option<&'a str>,
     tail: &'a str,
     rows_max: usize,
 }
@@ -256,7 +262,8 @@ impl Shape<'_> {
         rows: &[u32],
         mut write: impl FnMut(usize, &mut String) -> Result<bool>,
     ) -> Result<()> {
-        let room = client.packet_bytes_max().saturating_sub(self.tail.len() + MARGIN_BYTES);
+        let fixed = self.tail.len() + self.again.map_or(0, str::len) + MARGIN_BYTES;
+        let room = client.packet_bytes_max().saturating_sub(fixed) / (1 + self.again.iter().len());
         let (enough, mut sql, mut rest) = (statement_bytes(client), String::from(self.head), rows);
         while !rest.is_empty() {
             let mut count = 0;
@@ -279,6 +286,11 @@ impl Shape<'_> {
                 rest = later;
             }
             if count > 0 {
+                if let Some(again) = self.again {
+                    let list = self.head.len()..sql.len();
+                    sql.push_str(again);
+                    sql.extend_from_within(list);
+                }
                 sql.push_str(self.tail);
                 client.execute(&sql)?;
             }
