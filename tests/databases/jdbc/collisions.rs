@@ -130,6 +130,10 @@ fn an_endless_job_writes_no_key_that_would_be_rounded() {
     target.run("ALTER TABLE t MODIFY k DATETIME(3)");
     script.restore();
     script.eventually(rows, ["0|1", "100000|2"]);
+    target.run("ALTER TABLE t MODIFY k DATETIME");
+    script.restore();
+    source.run("DELETE FROM t WHERE n = 2");
+    script.wait_for("its key would be rounded");
 }
 
 #[test]

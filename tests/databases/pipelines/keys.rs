@@ -186,8 +186,13 @@ fn a_target_that_ignores_case_refuses_a_second_spelling_until_it_is_mended() {
     pipeline.await_equal("t");
     source.run("UPDATE t SET id = 'A'");
     pipeline.await_equal("t");
+    target.run("UPDATE t SET id = 'a'");
+    source.run("UPDATE t SET n = 3");
+    pipeline.await_equal("t");
     source.run("INSERT INTO t VALUES ('a', 2)");
-    pipeline.wait_for("the column 'id' ignores case");
+    pipeline.wait_for("copying 'public.t'");
+    assert!(pipeline.output().contains("the column 'id' ignores case"));
+    assert_eq!(target.rows("SELECT * FROM t"), ["A|3"]);
     target.run("ALTER TABLE t MODIFY id VARCHAR(9) COLLATE utf8mb4_0900_bin");
     pipeline.await_equal("t");
 }

@@ -18,6 +18,8 @@ pub const OPTIONS: &[OptionSpec] = &[OptionSpec::new(
 )
 .default("refuse")];
 
+/// The subject of the error for a key that collides.
+pub const COLLISION: &str = "key collision";
 /// At least so many keys are remembered, and at most twice as many.
 const RECENT_KEYS: usize = 100_000;
 
@@ -30,10 +32,22 @@ pub struct Collisions {
     recent: Option<Arc<Mutex<RecentKeys>>>,
 }
 
-/// Why a key must not be written.
-#[derive(Clone, Copy)]
+/// What a key is to do to its row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Act {
+    Upsert,
+    /// An upsert that may come before the delete of the row's former key.
+    TakeOver,
+    Update,
+    Delete,
+}
+
+/// Why a key must not be sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Hazard {
+    /// The row is another key's. A delete then has nothing to do.
     Collides,
+    /// It makes a delete bad too, since an earlier job may have written the row.
     LosesDigits,
 }
 
@@ -65,42 +79,40 @@ impl Collisions {
         self.recent.as_deref().map(lock)
     }
 
-    /// `None` if no key can be refused. `roundings` has one for each column of the key.
-    pub fn judge<'a>(&'a self, roundings: &'a [Option<Rounding>]) -> Option<Judge<'a>> {
-        let may_round = roundings.iter().flatten().next().and(self.check)?.may_round;
-        Some(Judge { roundings, may_round, recent: self.recent(), stored: Vec::new(), own: Vec::new() })
-    }
-}
-
-/// Judges the keys of one request.
-pub struct Judge<'a> {
-    roundings: &'a [Option<Rounding>],
-    may_round: bool,
-    recent: Option<MutexGuard<'a, RecentKeys>>,
-    stored: Vec<u8>,
-    own: Vec<u8>,
-}
-
-impl Judge<'_> {
-    /// A delete with a hazard is left out, since its upsert was refused.
-    pub fn hazard(&mut self, key: &[Cells], row: usize, is_delete: bool) -> Option<Hazard> {
-        let mut loses_digits = false;
-        self.stored.clear();
-        self.own.clear();
-        for (cells, rounding) in key.iter().zip(self.roundings) {
-            if cells.is_null(row) {
-                return None;
+    /// The positions among `rows` that must not be sent, in their order. `roundings` has one for each column of the key.
+    pub fn hazards(
+        &self,
+        (key, roundings): (&[Cells], &[Option<Rounding>]),
+        rows: impl Iterator<Item = (u32, Act)>,
+    ) -> Vec<(u32, Hazard)> {
+        let Some(check) = roundings.iter().flatten().next().and(self.check) else { return Vec::new() };
+        let converts = |(cells, rounding): (&Cells, &Option<Rounding>)| {
+            rounding.is_some_and(|one| one.converts(&cells.ty))
+        };
+        let mut recent =
+            (check.may_round || key.iter().zip(roundings).any(converts)).then(|| self.recent()).flatten();
+        let (mut stored, mut own) = (Vec::new(), Vec::new());
+        let hazard = |(row, act): (u32, Act)| {
+            let mut loses_digits = false;
+            stored.clear();
+            own.clear();
+            for (cells, rounding) in key.iter().zip(roundings) {
+                if cells.is_null(row as usize) {
+                    return None;
+                }
+                cells.write_identity(row as usize, &mut own);
+                match rounding {
+                    Some(rounding) => loses_digits |= rounding.write(cells, row as usize, &mut stored),
+                    None => cells.write_identity(row as usize, &mut stored),
+                }
             }
-            cells.write_identity(row, &mut self.own);
-            match rounding {
-                Some(rounding) => loses_digits |= rounding.write(cells, row, &mut self.stored),
-                None => cells.write_identity(row, &mut self.stored),
+            if loses_digits && !check.may_round {
+                return Some((row, Hazard::LosesDigits));
             }
-        }
-        if loses_digits && !self.may_round {
-            return Some(Hazard::LosesDigits);
-        }
-        (!self.recent.as_mut()?.admit(&self.stored, &self.own, is_delete)).then_some(Hazard::Collides)
+            let act = if act == Act::Upsert && !check.refuses_spellings { Act::TakeOver } else { act };
+            (!recent.as_mut()?.admit(&stored, &own, act)).then_some((row, Hazard::Collides))
+        };
+        rows.filter_map(hazard).collect()
     }
 }
 
@@ -111,7 +123,7 @@ impl Hazard {
         columns: impl Iterator<Item = ((&'a str, &'a str), &'a Option<Rounding>)>,
     ) -> Error {
         let is_cause = |rounding: &Option<Rounding>| match rounding {
-            Some(Rounding::Case | Rounding::Padding(_)) => matches!(self, Hazard::Collides),
+            Some(Rounding::Case | Rounding::Uuid | Rounding::Padding(_)) => matches!(self, Hazard::Collides),
             other => other.is_some(),
         };
         let causes = columns.filter(|(_, rounding)| is_cause(rounding));
@@ -129,6 +141,7 @@ impl Hazard {
 /// `why` is what the table does to keys, and `remedy` the table that does not.
 pub fn collision(why: &str, remedy: &str) -> Error {
     Error::bad_input(format!("it would replace the row of another key, since {why} ({remedy})"))
+        .about(COLLISION)
 }
 
 /// For keys that a table rounds, the key that has written each row. The server cannot tell that.
@@ -140,56 +153,45 @@ pub struct RecentKeys {
 }
 
 impl RecentKeys {
-    /// Whether the key `own` may write or delete the row that the table has under `stored`.
-    pub fn admit(&mut self, stored: &[u8], own: &[u8], is_delete: bool) -> bool {
-        let (row, own) = self.hashes(stored, own);
-        if self.newer.get(&row).or_else(|| self.older.get(&row)).is_some_and(|owner| *owner != own) {
-            return false;
-        }
-        if is_delete {
-            self.newer.remove(&row);
-            self.older.remove(&row);
-        } else {
-            self.insert(row, own);
+    /// Whether the key `own` may do so to the row that the table has under `stored`.
+    pub fn admit(&mut self, stored: &[u8], own: &[u8], act: Act) -> bool {
+        let (row, own) =
+            (self.hashers.each_ref().map(|one| one.hash_one(stored)), self.hashers[0].hash_one(own));
+        let owner = self.newer.get(&row).or_else(|| self.older.get(&row));
+        match act {
+            _ if act != Act::TakeOver && owner.is_some_and(|owner| *owner != own) => return false,
+            Act::Update => {}
+            Act::Delete => _ = (self.newer.remove(&row), self.older.remove(&row)),
+            Act::Upsert | Act::TakeOver => {
+                if self.newer.len() >= RECENT_KEYS {
+                    std::mem::swap(&mut self.newer, &mut self.older);
+                    self.newer.clear();
+                }
+                self.newer.insert(row, own);
+            }
         }
         true
-    }
-
-    /// Gives the row to `own`, whichever key has had it.
-    pub fn take(&mut self, stored: &[u8], own: &[u8]) {
-        let (row, own) = self.hashes(stored, own);
-        self.insert(row, own);
-    }
-
-    fn hashes(&self, stored: &[u8], own: &[u8]) -> ([u64; 2], u64) {
-        (self.hashers.each_ref().map(|one| one.hash_one(stored)), self.hashers[0].hash_one(own))
-    }
-
-    fn insert(&mut self, row: [u64; 2], own: u64) {
-        if self.newer.len() >= RECENT_KEYS {
-            std::mem::swap(&mut self.newer, &mut self.older);
-            self.newer.clear();
-        }
-        self.newer.insert(row, own);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::Act::*;
     use super::*;
 
     #[test]
     fn a_row_belongs_to_its_key_until_that_deletes_it() {
         let mut keys = RecentKeys::default();
-        assert!(keys.admit(b"1", b"1.1", false) && keys.admit(b"1", b"1.1", false));
-        assert!(!keys.admit(b"1", b"1.2", false) && !keys.admit(b"1", b"1.2", true));
+        assert!(keys.admit(b"1", b"1.1", Upsert) && keys.admit(b"1", b"1.1", Upsert));
+        assert!(!keys.admit(b"1", b"1.2", Upsert) && !keys.admit(b"1", b"1.2", Delete));
         for other in 0..RECENT_KEYS {
-            assert!(keys.admit(&other.to_le_bytes(), b"", false));
+            assert!(keys.admit(&other.to_le_bytes(), b"", Upsert));
         }
-        assert!(!keys.admit(b"1", b"1.2", false));
-        assert!(keys.admit(b"1", b"1.1", true) && keys.admit(b"1", b"1.2", false));
+        assert!(!keys.admit(b"1", b"1.2", Upsert));
+        assert!(keys.admit(b"1", b"1.1", Delete) && keys.admit(b"1", b"1.2", Upsert));
+        assert!(keys.admit(b"1", b"1.3", TakeOver) && !keys.admit(b"1", b"1.2", Update));
         for other in 0..3 * RECENT_KEYS {
-            keys.admit(&other.to_le_bytes(), b"", false);
+            keys.admit(&other.to_le_bytes(), b"", Upsert);
         }
         assert!(keys.newer.len() + keys.older.len() <= 2 * RECENT_KEYS);
     }

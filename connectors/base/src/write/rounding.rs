@@ -20,6 +20,8 @@ pub enum Rounding {
     Float,
     Double,
     Case,
+    /// Neither case nor hyphens count.
+    Uuid,
     /// The column drops or adds these bytes at the end.
     Padding(u8),
 }
@@ -52,6 +54,16 @@ impl Rounding {
         })
     }
 
+    /// Whether two values can become one although neither loses digits.
+    pub(super) fn converts(self, declared: &Type) -> bool {
+        match self {
+            _ if *declared == Type::String => true,
+            Rounding::Time { zone, .. } => zone.is_some_and(|zone| !matches!(zone, ZoneId::Fixed(_))),
+            Rounding::Digits(_) | Rounding::Double => false,
+            _ => true,
+        }
+    }
+
     /// Appends bytes that are equal for the values that become one. Returns whether a number or time has lost digits.
     pub fn write(self, cells: &Cells, row: usize, out: &mut Vec<u8>) -> bool {
         let mut add = |bytes: &[u8]| out.extend(bytes.len().to_le_bytes().iter().chain(bytes));
@@ -78,10 +90,16 @@ impl Rounding {
                     _ => given.parse::<f64>().map(|number| (number + 0.0).to_string()),
                 };
                 add(kept.as_ref().unwrap_or(&given).as_bytes());
-                kept.is_ok_and(|kept| kept != given)
+                let is_widened =
+                    cells.ty == Type::Double && f64::from(cells.float(row) as f32) == cells.float(row);
+                kept.is_ok_and(|kept| kept != given) && !is_widened
             }
             Rounding::Case => {
                 add(cells.text(row).trim_end_matches(' ').to_lowercase().as_bytes());
+                false
+            }
+            Rounding::Uuid => {
+                add(cells.text(row).replace('-', "").to_ascii_lowercase().as_bytes());
                 false
             }
             Rounding::Padding(padding) => {
@@ -147,6 +165,7 @@ mod tests {
             (Double, Decimal(9, 2), ["1.005", "1"], (other, first)),
             (Decimal(9, 3), Decimal(9, 1), ["-10.25", "-10.3"], (same, first)),
             (Decimal(9, 3), Float, ["0.1", "100"], (other, none)),
+            (Double, Float, ["0.10000000149011612", "0.1"], (same, none)),
             (BigInt, Double, ["9007199254740993", "9007199254740992"], (same, first)),
             (String, Int, ["007", "7"], (same, none)),
             (Time(3), Time(0), ["10:00:00.6", "10:00:01"], (same, first)),

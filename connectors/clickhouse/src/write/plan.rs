@@ -81,7 +81,7 @@ impl Plan {
 /// The encoder refuses a decimal with too many digits, and a date with a time.
 fn rounding(kind: &Kind, declared: &Type) -> Option<Rounding> {
     let kept = match (kind.plain(), declared) {
-        (Kind::Uuid, Type::String) => return Some(Rounding::Case),
+        (Kind::Uuid, Type::String) => return Some(Rounding::Uuid),
         (Kind::DateTime(_), _) => Type::Timestamp(0),
         (Kind::DateTime64(digits, _), _) => Type::Timestamp(*digits),
         (Kind::Float32, _) => Type::Float,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use flott_connector_base::columns::{Cells, picked};
-use flott_connector_base::write::collisions::Hazard;
+use flott_connector_base::write::collisions::{Act, Hazard};
 use flott_connector_base::write::{Refused, is_delete};
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::stable_hash::stable_hash;
@@ -52,19 +52,25 @@ pub struct Encoded {
 
 pub fn encode(write: &TableWrite, plan: &Plan, memory: &mut Memory, batch: &ChangeBatch) -> Result<Encoded> {
     let cells = Cells::of_columns(&write.columns, batch.columns())?.children;
-    let mut judge = write.collisions.judge(&plan.roundings).map(|judge| (judge, picked(&cells, &write.key)));
+    let act = |row: u32| match is_delete(batch.kinds().get(row as usize)) {
+        true => (!write.ignores_deletes).then_some((row, Act::Delete)),
+        false => Some((row, Act::Upsert)),
+    };
+    let key = (&picked(&cells, &write.key)[..], &plan.roundings[..]);
+    let mut hazards =
+        write.collisions.hazards(key, (0..batch.len() as u32).filter_map(act)).into_iter().peekable();
     let mut rows = RowEncoder { write, plan, memory, cells, encoder: Encoder::default(), key: Vec::new() };
     let mut out = Encoded::default();
     for row in 0..batch.len() {
         let (change, start) = (batch.kinds().get(row), out.bytes.len());
+        let hazard = hazards.next_if(|(at, _)| *at as usize == row);
         if !rows.is_written(row, change)? {
             continue;
         }
-        if let Some(hazard) =
-            judge.as_mut().and_then(|(judge, key)| judge.hazard(key, row, is_delete(change)))
-        {
-            let refused = || Refused { row: row as u32, error: refusal(write, plan, hazard) };
-            out.refused.extend((!is_delete(change)).then(refused));
+        if let Some((row, hazard)) = hazard {
+            if !is_delete(change) || hazard == Hazard::LosesDigits {
+                out.refused.push(Refused { row, error: refusal(write, plan, hazard) });
+            }
             continue;
         }
         match rows.put(row, is_delete(change), &mut out.bytes) {

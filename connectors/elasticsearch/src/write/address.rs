@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 use std::time::SystemTime;
 
 use flott_connector_base::columns::{Builder, Cells};
-use flott_connector_base::write::collisions::Collisions;
+use flott_connector_base::write::collisions::{Act, Collisions};
 use flott_connector_base::write::{UpsertSink, Writer, is_delete};
 use flott_connectors::bad_record::excerpt;
 use flott_dataflow::batch::Batch;
@@ -129,15 +129,15 @@ impl AddressingWriter {
         let address = rows.columns()[own..].iter().map(|texts| Cells::new(&Type::String, texts));
         let (address, mut kept) = (address.collect::<Result<Vec<_>>>()?, Vec::new());
         for row in 0..rows.len() {
-            let is_delete = is_delete(rows.kinds().get(row));
+            let act = if is_delete(rows.kinds().get(row)) { Act::Delete } else { Act::Upsert };
             let identity = |parts: &[Cells]| {
                 let mut bytes = Vec::new();
                 parts.iter().for_each(|part| part.write_identity(row, &mut bytes));
                 bytes
             };
-            if !is_ambiguous(row) || recent.admit(&identity(&address), &identity(key), is_delete) {
+            if !is_ambiguous(row) || recent.admit(&identity(&address), &identity(key), act) {
                 kept.push(row as u32);
-            } else if !is_delete {
+            } else if act == Act::Upsert {
                 let id = excerpt(address[0].bytes(row));
                 return Err(Error::configuration(format!(
                     "two keys of table '{table}' have the document id {id}"

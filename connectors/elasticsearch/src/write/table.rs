@@ -74,7 +74,7 @@ impl IndexWrite {
             index,
             // Flott makes the ids, so no query can mean them to collide.
             collisions: Collisions::new(options)?
-                .armed(KeyCheck { refuses_spellings: false, may_round: true }),
+                .armed(KeyCheck { refuses_spellings: true, may_round: true }),
         });
         Ok(IndexWrite {
             delivery,

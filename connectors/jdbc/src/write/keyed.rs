@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use flott_connector_base::columns::{Cells, picked};
-use flott_connector_base::write::collisions::{Collisions, Rounding};
+use flott_connector_base::write::collisions::{Act, Collisions, Hazard, Rounding};
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::{Error, Result};
@@ -92,6 +92,31 @@ impl Keyed {
         }
     }
 
+    /// Fails for a bad key. Leaves out the deletes and updates of rows that other keys have written.
+    fn admitted(
+        &self,
+        (keys, fields): (&[Cells], &[Field]),
+        positions: &[u32],
+        act: Act,
+    ) -> Result<Vec<u32>> {
+        let hazards =
+            self.collisions.hazards((keys, &self.roundings), positions.iter().map(|row| (*row, act)));
+        if let Some((_, hazard)) =
+            hazards.iter().find(|(_, hazard)| act == Act::Upsert || *hazard == Hazard::LosesDigits)
+        {
+            let columns = fields.iter().map(|Field { column, .. }| (&*column.name, &*column.type_name));
+            return Err(hazard.error(columns.zip(&self.roundings)));
+        }
+        let mut left_out = hazards.iter().map(|(row, _)| row).peekable();
+        Ok(positions.iter().copied().filter(|row| left_out.next_if_eq(&row).is_none()).collect())
+    }
+
+    /// For rows that are appended in place of an upsert.
+    pub fn check_keys(&self, rows: &ChangeBatch, positions: &[u32]) -> Result<()> {
+        let (keys, fields) = self.keys(rows, positions)?;
+        self.admitted((&keys, &fields), positions, Act::Upsert).map(drop)
+    }
+
     /// Like the others, it takes at least one position.
     pub fn delete(
         &self,
@@ -100,11 +125,7 @@ impl Keyed {
         positions: &[u32],
     ) -> Result<()> {
         let (mut keys, fields) = self.keys(rows, positions)?;
-        let mut positions = positions.to_vec();
-        if let Some(mut judge) = self.collisions.judge(&self.roundings) {
-            positions.retain(|row| judge.hazard(&keys, *row as usize, true).is_none());
-        }
-        match &positions[..] {
+        match &self.admitted((&keys, &fields), positions, Act::Delete)?[..] {
             [] => Ok(()),
             rows => connection.delete(&self.relation, &fields, Values { columns: &mut keys, rows }),
         }
@@ -128,17 +149,14 @@ impl Keyed {
         deletes_follow: bool,
     ) -> Result<()> {
         let (keys, fields) = self.keys(rows, positions)?;
-        if let Some(mut judge) = self.collisions.judge(&self.roundings)
-            && let Some(hazard) = positions.iter().find_map(|row| judge.hazard(&keys, *row as usize, false))
-        {
-            let columns = fields.iter().map(|Field { column, .. }| (&*column.name, &*column.type_name));
-            return Err(hazard.error(columns.zip(&self.roundings)));
-        }
+        self.admitted((&keys, &fields), positions, if deletes_follow { Act::TakeOver } else { Act::Upsert })?;
         let values = Values { columns: &mut self.cells(rows)?, rows: positions };
-        match self.collisions.refuses_spellings() && !deletes_follow {
+        let written = match self.collisions.refuses_spellings() && !deletes_follow {
             true => connection.upsert_as_spelled(&self.relation, &self.fields, &self.key, values),
             false => connection.upsert(&self.relation, &self.fields, &self.key, values),
-        }
+        };
+        // These keys have no rows after all, so the deletes of former keys must be sent when they are repeated.
+        written.inspect_err(|_| _ = self.admitted((&keys, &fields), positions, Act::Delete))
     }
 
     pub fn update(
@@ -149,12 +167,12 @@ impl Keyed {
         positions: &[u32],
     ) -> Result<()> {
         let (mut keys, fields) = self.keys(rows, positions)?;
-        connection.update(
-            &self.relation,
-            assignments,
-            &fields,
-            Values { columns: &mut keys, rows: positions },
-        )
+        match &self.admitted((&keys, &fields), positions, Act::Update)?[..] {
+            [] => Ok(()),
+            rows => {
+                connection.update(&self.relation, assignments, &fields, Values { columns: &mut keys, rows })
+            }
+        }
     }
 }
 

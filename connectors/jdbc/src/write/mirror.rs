@@ -159,6 +159,7 @@ impl Client {
             connection.execute("BEGIN")?;
         }
         let append = |connection: &mut dyn Connection, positions: &[u32]| {
+            keyed.check_keys(rows, positions)?;
             let columns = &mut Cells::of_columns(&table.columns, rows.columns())?.children;
             connection.append(&keyed.relation, &keyed.fields, Values { columns, rows: positions })
         };

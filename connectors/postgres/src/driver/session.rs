@@ -110,7 +110,7 @@ impl flott_jdbc::Connection for Session {
 
     fn rounding(&self, Field { column, ty }: &Field) -> Option<Rounding> {
         match tables::kind(column) {
-            Kind::Uuid if *ty == Type::String => Some(Rounding::Case),
+            Kind::Uuid if *ty == Type::String => Some(Rounding::Uuid),
             Kind::Char if *ty == Type::String => Some(Rounding::Padding(b' ')),
             // Without a scale, it keeps all digits.
             Kind::Numeric if !column.is_comparable => None,

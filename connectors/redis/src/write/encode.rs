@@ -1,7 +1,7 @@
 //! The commands of one change. It does no I/O and reads no clock.
 
 use flott_connector_base::columns::Cells;
-use flott_connector_base::write::collisions::RecentKeys;
+use flott_connector_base::write::collisions::{Act, RecentKeys};
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::RowKind;
 
@@ -43,7 +43,7 @@ pub struct Encoder {
     key: Vec<u8>,
     word: Vec<u8>,
     /// For `hmset`, the row that has last set each field.
-    fields: RecentKeys,
+    pub fields: RecentKeys,
 }
 
 impl Encoder {
@@ -239,9 +239,7 @@ impl Row<'_> {
         }
         for (at, name) in Self::values(self.layout).zip(ends.windows(2)) {
             let field = [&own[name[0]..name[1]], key].concat();
-            if !retracts {
-                fields.take(&field, &own);
-            } else if !fields.admit(&field, &own, true) {
+            if !fields.admit(&field, &own, if retracts { Act::Delete } else { Act::TakeOver }) {
                 taken.push(at);
             }
         }

@@ -1,14 +1,16 @@
 //! Sends the rows of a request as one pipeline, and sorts its answers.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flott_connector_base::columns::Cells;
 use flott_connector_base::retry::transient;
+use flott_connector_base::write::collisions::RecentKeys;
 use flott_connector_base::write::fence::task_id;
 use flott_connector_base::write::{Destination, Refused, WriteClient};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::encode::{Encoder, Encoding};
@@ -24,6 +26,8 @@ pub struct Target {
     pub encoding: Encoding,
     /// Of the connections of all attempts of a fenced task.
     pub name: Option<String>,
+    /// What the last connection of a fenced task knew of the fields of `hmset`.
+    pub fields: Option<Arc<Mutex<RecentKeys>>>,
 }
 
 impl Destination for Target {
@@ -32,16 +36,15 @@ impl Destination for Target {
     }
 
     fn of_task(&self, ctx: &OperatorContext) -> Option<Arc<dyn Destination>> {
-        Some(Arc::new(Target { name: Some(format!("flott-{:032x}", task_id(ctx))), ..self.clone() }))
+        let (name, fields) = (Some(format!("flott-{:032x}", task_id(ctx))), Some(Arc::default()));
+        Some(Arc::new(Target { name, fields, ..self.clone() }))
     }
 
     fn connect(&self) -> Result<Box<dyn WriteClient>> {
         let client = Client::connect_as(self.server.clone(), self.replicas, self.name.clone())?;
-        Ok(Box::new(Sender {
-            pipeline: Pipeline::new(client.is_cluster()),
-            client,
-            encoder: Encoder::new(self.encoding.clone()),
-        }))
+        let (mut encoder, fields) = (Encoder::new(self.encoding.clone()), self.fields.clone());
+        fields.iter().for_each(|fields| std::mem::swap(&mut encoder.fields, &mut lock(fields)));
+        Ok(Box::new(Sender { pipeline: Pipeline::new(client.is_cluster()), client, encoder, fields }))
     }
 }
 
@@ -49,6 +52,13 @@ struct Sender {
     client: Client,
     pipeline: Pipeline,
     encoder: Encoder,
+    fields: Option<Arc<Mutex<RecentKeys>>>,
+}
+
+impl Drop for Sender {
+    fn drop(&mut self) {
+        self.fields.iter().for_each(|fields| std::mem::swap(&mut self.encoder.fields, &mut lock(fields)));
+    }
 }
 
 impl WriteClient for Sender {

@@ -355,7 +355,7 @@ impl Session<'_> {
             state.keeps_rows = true;
             self.say(format!("the target '{name}' has rows already, and keeps those that the source lacks; `flott resync` removes them"));
         }
-        Ok(Target { state, wanted: wanted.clone(), layout, sweep: None })
+        Ok(Target { state, wanted: wanted.clone(), layout, sweep: None, sweeps_first: false })
     }
 
     fn has_rows(&self, layout: &Layout) -> Result<bool> {

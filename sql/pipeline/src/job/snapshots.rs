@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use flott_connector_base::mirror::Origin;
+use flott_connector_base::write::collisions::COLLISION;
 use flott_dataflow::notices;
 use flott_schema::{Error, Result};
 
@@ -11,9 +12,14 @@ use super::readers::{Kind, Work};
 use super::state::Phase;
 use super::supervisor::Session;
 use super::tables::now_ms;
+use super::tables::{Link, Tables};
 
 /// Of all works together, at about 16 bytes each. Beyond it they start anew from where they are.
 const TOUCHED_KEYS_MAX: usize = 8 << 20;
+
+fn has_collided(work: &Work) -> bool {
+    work.is_done().is_err_and(|error| error.subject() == Some(COLLISION))
+}
 
 impl Session<'_> {
     pub(super) fn advance_snapshots(&mut self) -> Result<()> {
@@ -39,7 +45,9 @@ impl Session<'_> {
             || self.completed.as_ref().is_some_and(|head| !head.progress.is_empty());
         let room =
             if is_safe { (2 * self.task.pipeline.readers).saturating_sub(tables.works().count()) } else { 0 };
-        let unread = tables.links.iter().enumerate().filter(|(_, link)| link.state.phase != Phase::Following);
+        let unread = tables.links.iter().enumerate().filter(|(_, link)| {
+            link.state.phase != Phase::Following && !tables.targets[link.target].sweeps_first
+        });
         let busy = BTreeSet::from_iter(unread.clone().map(|(_, link)| link.target));
         let reads = Vec::from_iter(
             unread
@@ -62,6 +70,11 @@ impl Session<'_> {
     }
 
     fn finish_works(&mut self) -> Result<()> {
+        let Tables { links, targets, .. } = &mut self.tables;
+        for link in links.iter().filter(|link| link.work.as_ref().is_some_and(|work| has_collided(work))) {
+            targets[link.target].sweeps_first = targets[link.target].state.must_sweep;
+        }
+        links.iter_mut().filter(|link| targets[link.target].sweeps_first).for_each(Link::pause);
         for link in &mut self.tables.links {
             let failed = |error: Error| error.at(format!("copying '{}'", link.state.source.name));
             if link.work.as_ref().map_or(Ok(false), |work| work.is_done()).map_err(failed)? {
@@ -73,7 +86,7 @@ impl Session<'_> {
         for target in &mut self.tables.targets {
             let failed = |error: Error| error.at(format!("removing stale rows of '{}'", target.state.name));
             if target.sweep.as_ref().map_or(Ok(false), |work| work.is_done()).map_err(failed)? {
-                (target.sweep, target.state.must_sweep) = (None, false);
+                (target.sweep, target.state.must_sweep, target.sweeps_first) = (None, false, false);
             }
         }
         Ok(())

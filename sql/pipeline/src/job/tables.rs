@@ -27,6 +27,8 @@ pub struct Target {
     pub wanted: Wanted,
     pub layout: Arc<Layout>,
     pub sweep: Option<Arc<Work>>,
+    /// Its snapshots wait for its sweep, since a stale row may spell one of their keys differently.
+    pub sweeps_first: bool,
 }
 
 #[derive(Default)]
