@@ -114,25 +114,27 @@ impl Collisions {
         };
         rows.filter_map(hazard).collect()
     }
-}
 
-impl Hazard {
     /// `columns` are those of the key: each name, its type on the server, and its rounding.
     pub fn error<'a>(
-        self,
+        &self,
+        hazard: Hazard,
         columns: impl Iterator<Item = ((&'a str, &'a str), &'a Option<Rounding>)>,
     ) -> Error {
         let is_cause = |rounding: &Option<Rounding>| match rounding {
-            Some(Rounding::Case | Rounding::Uuid | Rounding::Padding(_)) => matches!(self, Hazard::Collides),
+            Some(Rounding::Case | Rounding::Uuid | Rounding::Padding(_)) => hazard == Hazard::Collides,
             other => other.is_some(),
         };
         let causes = columns.filter(|(_, rounding)| is_cause(rounding));
         let columns = Vec::from_iter(causes.map(|((name, ty), _)| format!("'{name}' is {ty}"))).join(", or ");
         let (why, remedy) = (format!("the column {columns}"), "give it the declared type");
-        match self {
+        // A pipeline has no options.
+        let option =
+            if self.recent.is_some() { ", or set 'sink.on-key-collision' = 'overwrite'" } else { "" };
+        match hazard {
             Hazard::Collides => collision(&why, &format!("{remedy}, and fill the table anew")),
             Hazard::LosesDigits => Error::bad_input(format!(
-                "its key would be rounded, and could replace the row of another, since {why} ({remedy})"
+                "its key would be rounded, and could replace the row of another, since {why} ({remedy}{option})"
             )),
         }
     }

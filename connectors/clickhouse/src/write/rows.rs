@@ -90,7 +90,7 @@ fn refusal(write: &TableWrite, plan: &Plan, hazard: Hazard) -> Error {
         let slot = plan.slots.iter().position(|slot| slot.column == Some(*at));
         slot.map_or(("", ""), |at| (&*plan.layout.columns[at].0, &*plan.layout.columns[at].1))
     };
-    hazard.error(write.key.iter().map(column).zip(&plan.roundings))
+    write.collisions.error(hazard, write.key.iter().map(column).zip(&plan.roundings))
 }
 
 struct RowEncoder<'a> {

@@ -105,7 +105,7 @@ impl Keyed {
             hazards.iter().find(|(_, hazard)| act == Act::Upsert || *hazard == Hazard::LosesDigits)
         {
             let columns = fields.iter().map(|Field { column, .. }| (&*column.name, &*column.type_name));
-            return Err(hazard.error(columns.zip(&self.roundings)));
+            return Err(self.collisions.error(*hazard, columns.zip(&self.roundings)));
         }
         let mut left_out = hazards.iter().map(|(row, _)| row).peekable();
         Ok(positions.iter().copied().filter(|row| left_out.next_if_eq(&row).is_none()).collect())

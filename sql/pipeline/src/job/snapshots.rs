@@ -11,8 +11,7 @@ use super::board::is_named;
 use super::readers::{Kind, Work};
 use super::state::Phase;
 use super::supervisor::Session;
-use super::tables::now_ms;
-use super::tables::{Link, Tables};
+use super::tables::{Link, Tables, now_ms};
 
 /// Of all works together, at about 16 bytes each. Beyond it they start anew from where they are.
 const TOUCHED_KEYS_MAX: usize = 8 << 20;
