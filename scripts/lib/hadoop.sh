@@ -87,13 +87,16 @@ POM
   exec 9>&-
 }
 
+# replace FILE: writes stdin to it in one step, since daemons that outlive a restart keep reading their configuration.
+replace() { cat >"$1.new" && mv "$1.new" "$1"; }
+
 # site FILE: writes the KEY=VALUE lines from stdin, then HADOOP_SETTINGS; the last value of a key wins.
 site() {
   {
     echo '<configuration>'
     { cat; echo "${HADOOP_SETTINGS:-}"; } | sed -E '/^$/d;s|^([^=]+)=(.*)$|<property><name>\1</name><value>\2</value></property>|'
     echo '</configuration>'
-  } >"$1"
+  } | replace "$1"
 }
 
 configure() {
@@ -145,7 +148,7 @@ yarn.scheduler.capacity.root.default.capacity=100
 yarn.scheduler.capacity.maximum-am-resource-percent=1
 yarn.scheduler.capacity.per-node-heartbeat.maximum-offswitch-assignments=100
 SCHEDULER
-  cat >"$dir/conf/log4j.properties" <<'LOG'
+  replace "$dir/conf/log4j.properties" <<'LOG'
 log4j.rootLogger=INFO,console
 log4j.appender.console=org.apache.log4j.ConsoleAppender
 log4j.appender.console.target=System.err
