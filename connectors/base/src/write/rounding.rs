@@ -99,7 +99,8 @@ impl Rounding {
                 false
             }
             Rounding::Uuid => {
-                add(cells.text(row).replace('-', "").to_ascii_lowercase().as_bytes());
+                out.extend(cells.bytes(row).iter().filter(|byte| **byte != b'-').map(u8::to_ascii_lowercase));
+                out.push(b'-');
                 false
             }
             Rounding::Padding(padding) => {

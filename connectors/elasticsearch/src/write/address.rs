@@ -128,14 +128,17 @@ impl AddressingWriter {
         let Some(mut recent) = collisions.recent() else { return Ok(rows) };
         let address = rows.columns()[own..].iter().map(|texts| Cells::new(&Type::String, texts));
         let (address, mut kept) = (address.collect::<Result<Vec<_>>>()?, Vec::new());
+        let mut identities = Vec::new();
         for row in 0..rows.len() {
             let act = if is_delete(rows.kinds().get(row)) { Act::Delete } else { Act::Upsert };
-            let identity = |parts: &[Cells]| {
-                let mut bytes = Vec::new();
-                parts.iter().for_each(|part| part.write_identity(row, &mut bytes));
-                bytes
+            let mut is_admitted = || {
+                identities.clear();
+                address.iter().for_each(|part| part.write_identity(row, &mut identities));
+                let stored = identities.len();
+                key.iter().for_each(|part| part.write_identity(row, &mut identities));
+                recent.admit(&identities[..stored], &identities[stored..], act)
             };
-            if !is_ambiguous(row) || recent.admit(&identity(&address), &identity(key), act) {
+            if !is_ambiguous(row) || is_admitted() {
                 kept.push(row as u32);
             } else if act == Act::Upsert {
                 let id = excerpt(address[0].bytes(row));

@@ -42,13 +42,21 @@ pub struct Encoder {
     expiry: Option<Words>,
     key: Vec<u8>,
     word: Vec<u8>,
-    /// For `hmset`, the row that has last set each field.
-    pub fields: RecentKeys,
+    pub fields: Fields,
+}
+
+/// For `hmset`, the row that has last set each field. The rest are buffers.
+#[derive(Default)]
+pub struct Fields {
+    owners: RecentKeys,
+    own: Vec<u8>,
+    ends: Vec<usize>,
+    field: Vec<u8>,
 }
 
 impl Encoder {
     pub fn new(encoding: Encoding) -> Self {
-        Encoder { encoding, expiry: None, key: Vec::new(), word: Vec::new(), fields: RecentKeys::default() }
+        Encoder { encoding, expiry: None, key: Vec::new(), word: Vec::new(), fields: Fields::default() }
     }
 
     pub fn set_time(&mut self, now_ms: i64) {
@@ -225,12 +233,15 @@ impl Row<'_> {
         &mut self,
         key: &[u8],
         retracts: bool,
-        fields: &mut RecentKeys,
+        fields: &mut Fields,
     ) -> Result<Vec<usize>, String> {
-        let (mut own, mut ends, mut taken) = (Vec::new(), vec![0], Vec::new());
+        let (Fields { owners, own, ends, field }, mut taken) = (fields, Vec::new());
         if Self::values(self.layout).nth(1).is_none() {
             return Ok(taken);
         }
+        own.clear();
+        ends.clear();
+        ends.push(0);
         for at in Self::values(self.layout) {
             let name = Part::Column(at - 1);
             let name = self.word(&name)?;
@@ -238,8 +249,9 @@ impl Row<'_> {
             ends.push(own.len());
         }
         for (at, name) in Self::values(self.layout).zip(ends.windows(2)) {
-            let field = [&own[name[0]..name[1]], key].concat();
-            if !fields.admit(&field, &own, if retracts { Act::Delete } else { Act::TakeOver }) {
+            field.clear();
+            field.extend(own[name[0]..name[1]].iter().chain(key));
+            if !owners.admit(field, own, if retracts { Act::Delete } else { Act::TakeOver }) {
                 taken.push(at);
             }
         }

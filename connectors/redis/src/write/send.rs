@@ -5,7 +5,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flott_connector_base::columns::Cells;
 use flott_connector_base::retry::transient;
-use flott_connector_base::write::collisions::RecentKeys;
 use flott_connector_base::write::fence::task_id;
 use flott_connector_base::write::{Destination, Refused, WriteClient};
 use flott_dataflow::columnar::ChangeBatch;
@@ -13,7 +12,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
-use super::encode::{Encoder, Encoding};
+use super::encode::{Encoder, Encoding, Fields};
 use crate::client::{Client, Pipeline, Server};
 
 /// The server gets so many rows at a time while the others are encoded.
@@ -27,7 +26,7 @@ pub struct Target {
     /// Of the connections of all attempts of a fenced task.
     pub name: Option<String>,
     /// What the last connection of a fenced task knew of the fields of `hmset`.
-    pub fields: Option<Arc<Mutex<RecentKeys>>>,
+    pub fields: Option<Arc<Mutex<Fields>>>,
 }
 
 impl Destination for Target {
@@ -52,7 +51,7 @@ struct Sender {
     client: Client,
     pipeline: Pipeline,
     encoder: Encoder,
-    fields: Option<Arc<Mutex<RecentKeys>>>,
+    fields: Option<Arc<Mutex<Fields>>>,
 }
 
 impl Drop for Sender {
