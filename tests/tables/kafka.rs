@@ -110,6 +110,18 @@ fn keys_metadata_and_offsets() {
 }
 
 #[test]
+fn a_row_for_all_partitions_is_written_to_each() {
+    let Some(broker) = broker() else { return };
+    let (folder, types) = (tempdir().unwrap(), [("id", Type::Int), ("everywhere", Type::Boolean)]);
+    let input = Table::file(folder.path(), "csv", &types, "1,false\n2,true\n3,\n");
+    let table = topic(broker, "kafka", 3, &types[..1]).1.with("format=json");
+    let mut sink = table.with("");
+    sink.0.metadata = columns(&[("all-partitions", Type::Boolean)]);
+    input.copy_to(&sink).unwrap();
+    assert_eq!(sorted(table.read().unwrap()), ["1", "2", "2", "2", "3"]);
+}
+
+#[test]
 fn partitions_without_a_specific_offset_are_read_as_by_flink() {
     let Some(broker) = broker() else { return };
     let (name, table) = topic(broker, "kafka", 2, &PAIR[..1]);
