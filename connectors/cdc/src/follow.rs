@@ -26,8 +26,8 @@ use serde::{Deserialize, Serialize};
 use crate::follower::Inbox;
 use crate::output::{Item, Step};
 use crate::{
-    Capture, Database, Event, Follower, OPTIONS, Output, Pattern, Progress, Startup, Table, decode_progress,
-    encode_progress,
+    Capture, Database, Event, Follower, Handover, OPTIONS, Output, Pattern, Progress, Startup, Table,
+    decode_progress, encode_progress,
 };
 
 /// The log is read on while the target is written.
@@ -174,7 +174,13 @@ pub trait Upstream: Send + Sync {
     fn inspect(&self) -> Result<Box<dyn Inspector>>;
     fn query(&self, name: &TableName, columns: &[Column]) -> Result<QuerySource>;
     /// Starts a capture of at least one scan. `progress` is empty at the start.
-    fn follow(&self, scans: &[Scan], progress: &[u8], reader: &Reader) -> Result<Box<dyn Log>>;
+    fn follow(
+        &self,
+        scans: &[Scan],
+        progress: &[u8],
+        reader: &Reader,
+        former: Option<Handover>,
+    ) -> Result<Box<dyn Log>>;
 
     /// See [`Database::release`].
     fn release(&self, progress: &[u8]) -> Result<()>;
@@ -198,6 +204,8 @@ pub trait Log {
     fn complete(&self, progress: &[u8]) -> Result<()>;
     /// Has the capture look for changes without events.
     fn look(&self);
+    /// Stops it, for a capture that is to follow.
+    fn pause(self: Box<Self>) -> Handover;
     fn close(self: Box<Self>);
 }
 
@@ -260,8 +268,14 @@ impl<D: Followed> Upstream for Opened<D> {
         decode_progress(progress).map_or(Ok(()), |progress| D::release(&self.settings, &progress))
     }
 
-    fn follow(&self, scans: &[Scan], progress: &[u8], reader: &Reader) -> Result<Box<dyn Log>> {
-        let (inbox, is_restored) = (Arc::<Inbox>::default(), !progress.is_empty());
+    fn follow(
+        &self,
+        scans: &[Scan],
+        progress: &[u8],
+        reader: &Reader,
+        former: Option<Handover>,
+    ) -> Result<Box<dyn Log>> {
+        let ((inbox, handover), is_restored) = (Inbox::new(former), !progress.is_empty());
         let table = |(at, scan): (usize, &Scan)| Table {
             id: scan.id.clone(),
             name: scan.name.to_string(),
@@ -303,7 +317,16 @@ impl<D: Followed> Upstream for Opened<D> {
                 metrics: Arc::default(),
             })
         })?;
-        Ok(Box::new(Running::<D> { feed, progress, step: None, has_begun: false, completed, inbox, alive }))
+        Ok(Box::new(Running::<D> {
+            feed,
+            progress,
+            step: None,
+            has_begun: false,
+            completed,
+            inbox,
+            handover,
+            alive,
+        }))
     }
 }
 
@@ -319,6 +342,7 @@ struct Running<D: Database> {
     has_begun: bool,
     completed: Arc<Mutex<Option<D::Progress>>>,
     inbox: Arc<Inbox>,
+    handover: Handover,
     /// Disconnects when the capture has returned.
     alive: Receiver<()>,
 }
@@ -371,9 +395,13 @@ impl<D: Followed> Log for Running<D> {
         self.inbox.wants_look.store(true, Relaxed);
     }
 
+    fn pause(self: Box<Self>) -> Handover {
+        self.handover
+    }
+
     fn close(self: Box<Self>) {
-        let Running { feed, alive, .. } = *self;
-        drop(feed);
+        let Running { feed, handover, alive, .. } = *self;
+        drop((handover, feed));
         let _ = alive.recv_timeout(CLOSING);
     }
 }

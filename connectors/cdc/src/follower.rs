@@ -3,14 +3,20 @@
 //! An event is in the inbox before the rows and the progress after it are sent. A capture that starts from earlier
 //! progress reports it again.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use flott_schema::sync::lock;
 
 /// The subject of an error after which the server lacks changes that the capture has not read.
 pub const LOST_LOG: &str = "log";
+
+/// How long a capture waits for the one before it to end.
+const HANDOVER: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
@@ -30,11 +36,25 @@ pub enum Event {
     Ddl,
 }
 
-#[derive(Debug, Default)]
+/// What a capture leaves to its pipeline's next one, such as its connection. Dropping this drops that.
+#[derive(Debug)]
+pub struct Handover(Receiver<Box<dyn Any + Send>>);
+
+#[derive(Debug)]
 pub(crate) struct Inbox {
     pub events: Mutex<BTreeSet<(usize, Event)>>,
     pub commit_ms: AtomicI64,
     pub wants_look: AtomicBool,
+    former: Mutex<Option<Handover>>,
+    next: SyncSender<Box<dyn Any + Send>>,
+}
+
+impl Inbox {
+    pub fn new(former: Option<Handover>) -> (Arc<Self>, Handover) {
+        let ((next, own), former) = (sync_channel(1), Mutex::new(former));
+        let (events, commit_ms, wants_look) = Default::default();
+        (Arc::new(Inbox { events, commit_ms, wants_look, former, next }), Handover(own))
+    }
 }
 
 /// The way from one scan to its pipeline.
@@ -52,6 +72,17 @@ impl Follower {
     #[inline]
     pub(crate) fn note_commit(&self, time_ms: i64) {
         self.inbox.commit_ms.store(time_ms, Relaxed);
+    }
+
+    /// Waits for the end of the pipeline's last capture, and returns what that has handed over.
+    pub fn take_over<T: Any>(&self) -> Option<T> {
+        let Handover(former) = lock(&self.inbox.former).take()?;
+        former.recv_timeout(HANDOVER).ok()?.downcast().ok().map(|left| *left)
+    }
+
+    /// Call it once, as the capture ends.
+    pub fn hand_over(&self, left: impl Any + Send) {
+        _ = self.inbox.next.try_send(Box::new(left));
     }
 
     /// Whether the pipeline has seen the catalog change since the last call.

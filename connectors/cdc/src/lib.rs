@@ -28,7 +28,7 @@ mod table;
 pub use batches::{Batches, Origin, RowChange};
 pub use database::{Capture, Database, Problems};
 #[doc(hidden)]
-pub use follower::{Event, Follower, LOST_LOG};
+pub use follower::{Event, Follower, Handover, LOST_LOG};
 pub use output::Output;
 pub use pattern::Pattern;
 pub use progress::{Progress, decode_progress, encode_progress};

@@ -39,6 +39,36 @@ fn by_default_nothing_is_dropped() {
     pipeline.await_equal("u");
 }
 
+/// For a new connection, the server would decode its log again since its oldest open transaction began.
+#[test]
+fn migrations_keep_the_replication_connection() {
+    let Some(mut pipeline) = started(&behavior("evolve")) else { return };
+    let source = pipeline.source.clone();
+    let reader =
+        || source.rows("SELECT active_pid FROM pg_replication_slots WHERE database = current_database()");
+    source.run(
+        "CREATE TABLE p (id INT PRIMARY KEY, a INT) PARTITION BY RANGE (id); ALTER TABLE p REPLICA IDENTITY FULL;
+         CREATE TABLE p1 PARTITION OF p DEFAULT; INSERT INTO v VALUES (2)",
+    );
+    pipeline.await_equal("v");
+    let first = reader();
+    for (id, migration) in (2..).zip([
+        "ALTER TABLE t ADD c INT",
+        "ALTER TABLE t ADD d INT DEFAULT 7",
+        "ALTER TABLE t DROP a",
+        "ALTER TABLE t ALTER b TYPE bigint; TRUNCATE v",
+        "CREATE TABLE w (id INT PRIMARY KEY); INSERT INTO w VALUES (1)",
+    ]) {
+        source.run(&format!(
+            "BEGIN; INSERT INTO u VALUES ({id}); INSERT INTO t (id) VALUES (-{id}); {migration}; INSERT INTO t (id, b) VALUES ({id}, 1);
+             UPDATE u SET id = -id WHERE id = {id} - 1; INSERT INTO p VALUES ({id}, 0); UPDATE p SET id = -id WHERE id = {id} - 1; COMMIT"
+        ));
+        ["t", "u", "v", "p"].into_iter().for_each(|table| pipeline.await_equal(table));
+    }
+    pipeline.await_equal("w");
+    assert_eq!(reader(), first);
+}
+
 #[test]
 fn evolve_follows_all() {
     let Some(mut pipeline) = started(&behavior("evolve")) else { return };

@@ -1,6 +1,6 @@
 //! Turns the messages of the log into rows: drops what a snapshot has, skips what was sent, and keeps the position.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flott_cdc::{Batches, Event, Origin, RowChange};
 use flott_connector_base::columns::Builder;
@@ -16,6 +16,7 @@ use super::pgoutput::{Cell, Message, Old, Parser, Relation, Row};
 use super::progress::{Attribute, Captured, Fingerprint, Lsn, Position, Progress};
 use super::reselect::{Reselected, reselect};
 use super::slot::START_ANEW;
+use super::tape::Description;
 use super::unseen::await_ddl;
 use crate::client::{Connection, quote_name};
 
@@ -67,6 +68,8 @@ pub struct Changes<'a> {
     has_new_tables: bool,
     transaction: Option<Transaction>,
     described: BTreeMap<u32, Described>,
+    /// What the server has described only to an earlier capture. These have no layouts.
+    inherited: BTreeMap<u32, Described>,
     /// A partition is described right after its table.
     last_described: Option<u32>,
     layouts: Vec<Layout>,
@@ -99,10 +102,37 @@ impl<'a> Changes<'a> {
             has_new_tables: false,
             transaction: None,
             described: BTreeMap::new(),
+            inherited: BTreeMap::new(),
             last_described: None,
             layouts: Vec::new(),
             ghosts: Ghosts::default(),
         }
+    }
+
+    pub fn inherit(&mut self, descriptions: &HashMap<u32, Description>) {
+        for (oid, Description { relation, .. }) in descriptions {
+            let (relation, layouts, weak_leaves) = (relation.clone(), Vec::new(), BTreeMap::new());
+            self.inherited.insert(*oid, Described { relation, layouts, weak_leaves });
+        }
+        let tables = &self.catalog.tables;
+        for (oid, Description { relation, follows }) in descriptions {
+            let root = follows.filter(|root| tables.get(root).is_some_and(|table| table.is_partitioned));
+            if let Some(root) = root.and_then(|root| self.inherited.get_mut(&root))
+                && !tables.contains_key(oid)
+                && !relation.has_full_identity
+            {
+                root.weak_leaves.insert(*oid, relation.identity.clone());
+            }
+        }
+    }
+
+    /// Describes a table before its first change, as a new stream would. An earlier description could be outdated.
+    #[inline]
+    fn recall(&mut self, oid: u32) -> Result<()> {
+        let Some(known) = self.inherited.get(&oid) else { return Ok(()) };
+        self.describe(known.relation.clone(), None)?;
+        self.last_described = None;
+        Ok(())
     }
 
     /// The progress that the batches make, once they are taken.
@@ -147,6 +177,7 @@ impl<'a> Changes<'a> {
             }
             Message::Relation(relation) => self.describe(relation, before)?,
             Message::Change { oid, old, has_new } => {
+                self.recall(oid)?;
                 let (transaction, was_sent) = self.count()?;
                 let row = |cells| Row { message: bytes, cells };
                 let old_row = matches!(old, Old::Key | Old::Whole).then(|| row(&parser.old));
@@ -242,8 +273,8 @@ impl<'a> Changes<'a> {
                 attributes,
             });
         }
-        let weak_leaves =
-            self.described.remove(&relation.oid).map(|known| known.weak_leaves).unwrap_or_default();
+        let known = self.described.remove(&relation.oid).or(self.inherited.remove(&relation.oid));
+        let weak_leaves = known.map(|known| known.weak_leaves).unwrap_or_default();
         self.described.insert(relation.oid, Described { relation, layouts, weak_leaves });
         Ok(())
     }
@@ -284,6 +315,7 @@ impl<'a> Changes<'a> {
     }
 
     fn truncate(&mut self, oids: &[u32]) -> Result<()> {
+        oids.iter().try_for_each(|oid| self.recall(*oid))?;
         let (transaction, was_sent) = self.count()?;
         for layout in oids.iter().filter_map(|oid| self.described.get(oid)).flat_map(|known| &known.layouts) {
             let layout = &self.layouts[*layout];

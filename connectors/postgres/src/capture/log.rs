@@ -4,16 +4,16 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use flott_connector_base::retry::transient;
-use flott_schema::ErrorKind;
-use flott_schema::Result;
+use flott_schema::{Error, ErrorKind, Result};
 
 use super::catalog::{Catalog, row};
 use super::changes::Changes;
 use super::options::Capture;
 use super::pgoutput::{self, Message, Parser};
-use super::progress::{Lsn, Position};
+use super::progress::{Lsn, Position, Slot};
 use super::session::Session;
 use super::slot;
+use super::tape::Tape;
 use super::verify::Look;
 use crate::client::{Connection, Copied};
 
@@ -31,10 +31,18 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(250);
 /// The clock is read after so many bytes.
 const TURN_BYTES: usize = 32 << 10;
 
+/// A pipeline's stream between two captures.
+pub struct Paused {
+    pub connection: Connection,
+    pub tape: Tape,
+}
+
 struct Stream<'a> {
     capture: &'a Capture,
     /// `None` once it was closed under backpressure.
     connection: Option<Connection>,
+    /// Only a pipeline has one.
+    tape: Option<Tape>,
     changes: Changes<'a>,
     is_temporary: bool,
     /// As of the last step.
@@ -49,7 +57,7 @@ struct Stream<'a> {
     is_suspicious: bool,
 }
 
-/// Returns when the tables have changed.
+/// Returns when the tables have changed. `connection` is not needed if the session has a paused stream.
 pub fn read(
     session: &mut Session<'_>,
     mut connection: Connection,
@@ -57,7 +65,17 @@ pub fn read(
     catalog: &Catalog,
 ) -> Result<()> {
     let (capture, progress) = (session.capture, session.capture.output.progress());
-    let slot = slot::start_reading(&mut connection, &progress)?;
+    let slot = progress.slot.clone().ok_or_else(|| Error::internal("the log is read without a slot"))?;
+    let tape = match session.paused.take() {
+        Some(paused) => {
+            connection = paused.connection;
+            Some(paused.tape)
+        }
+        None => {
+            slot::start_reading(&mut connection, &progress)?;
+            capture.tables[0].follower.as_ref().map(|_| Tape::new(progress.position.from))
+        }
+    };
     // Another job may have read the slot during the snapshot.
     if let Some(found) = slot::find(&mut control, &slot.name)? {
         found.check_holds(&slot.name, progress.position.from)?;
@@ -67,10 +85,12 @@ pub fn read(
         replay_end = Some(row(&mut control, "SELECT pg_current_wal_flush_lsn()")?.parsed()?);
     }
     let (now, sent, is_temporary) = (Instant::now(), progress.position, slot.is_temporary);
-    let changes = Changes::new(capture, catalog, control, progress, capture.batches().with_digests());
+    let mut changes = Changes::new(capture, catalog, control, progress, capture.batches().with_digests());
+    tape.iter().for_each(|tape| changes.inherit(tape.descriptions()));
     let mut stream = Stream {
         capture,
         connection: Some(connection),
+        tape,
         changes,
         is_temporary,
         sent,
@@ -81,15 +101,33 @@ pub fn read(
         looked: HashMap::new(),
         is_suspicious: false,
     };
+    let outcome = follow(session, &mut stream, &slot, replay_end);
+    // After a transient error, the connection may only seem alive.
+    if !outcome.as_ref().is_err_and(|error| error.kind() == ErrorKind::Io) {
+        session.paused =
+            stream.connection.zip(stream.tape).map(|(connection, tape)| Paused { connection, tape });
+    }
+    outcome
+}
+
+fn follow(
+    session: &mut Session<'_>,
+    stream: &mut Stream<'_>,
+    slot: &Slot,
+    mut replay_end: Option<Lsn>,
+) -> Result<()> {
+    let (capture, catalog) = (stream.capture, stream.catalog);
     let oids = Vec::from_iter(catalog.tables.keys().copied());
     stream.look(&oids)?;
+    open(&mut stream.connection)?.set_waiting(true)?;
     open(&mut stream.connection)?.set_read_timeout(READ_TIMEOUT)?;
     let (mut parser, mut watched_at, mut silence, mut is_idle) =
-        (Parser::default(), now, Duration::ZERO, true);
+        (Parser::default(), Instant::now(), Duration::ZERO, true);
     loop {
         if stream.is_suspicious {
             return Ok(());
         }
+        capture.output.stop().check()?;
         let bytes = stream.read(&mut parser, is_idle)?;
         let (now, waited) = (Instant::now(), std::mem::replace(&mut is_idle, bytes == 0));
         if !is_idle {
@@ -106,13 +144,12 @@ pub fn read(
             capture.output.end_replay()?;
         }
         if now - stream.told_at >= STATUS_INTERVAL {
-            capture.output.stop().check()?;
             stream.tell()?;
         }
         let is_asked = capture.tables[0].follower.as_ref().is_some_and(|follower| follower.wants_look());
         let is_due = is_asked || now - watched_at >= session.watch.interval(session.settings.watch_interval);
         if is_due && !stream.is_suspicious {
-            let has_changed = session.watch.look(capture, &mut stream.changes.control, catalog, &slot);
+            let has_changed = session.watch.look(capture, &mut stream.changes.control, catalog, slot);
             match has_changed.and_then(|has_changed| if has_changed { Ok(true) } else { stream.look(&oids) })
             {
                 Ok(true) => return stream.send(),
@@ -146,7 +183,7 @@ impl Stream<'_> {
     fn read(&mut self, parser: &mut Parser, waits: bool) -> Result<usize> {
         let mut bytes = 0;
         loop {
-            let data = match open(&mut self.connection)?.poll_copy_data()? {
+            let data = match next(open(&mut self.connection)?, self.tape.as_mut())? {
                 Copied::Data(data) => data,
                 Copied::Nothing => return Ok(bytes),
                 Copied::Ended => {
@@ -262,6 +299,19 @@ impl Stream<'_> {
             true,
         ))
     }
+}
+
+#[inline]
+fn next<'a>(connection: &'a mut Connection, tape: Option<&'a mut Tape>) -> Result<Copied<'a>> {
+    let Some(tape) = tape else { return connection.poll_copy_data() };
+    if tape.is_replaying() {
+        return Ok(Copied::Data(tape.replay()));
+    }
+    let copied = connection.poll_copy_data()?;
+    if let Copied::Data(message) = copied {
+        tape.record(message);
+    }
+    Ok(copied)
 }
 
 fn open(connection: &mut Option<Connection>) -> Result<&mut Connection> {

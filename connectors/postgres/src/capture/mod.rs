@@ -5,7 +5,8 @@
 //! and `changes` turns them into rows by the `layout` of their table. `progress` is what checkpoints hold, with the `chunks`
 //! that were read. `ghosts` removes what a failed attempt has left in sinks. `reselect` reads large values that the log lacks.
 //! `watch` looks for what the log does not show. If a table's `fingerprint` changes, `verify` compares its rows with those sent.
-//! `unseen` waits for commits that queries do not see yet. `follow` describes the database to a pipeline.
+//! `unseen` waits for commits that queries do not see yet. `follow` describes the database to a pipeline, whose next
+//! capture reads the stream's `tape` again.
 //!
 //! A change is dropped if its transaction is visible in the snapshot that read its key. The slot is confirmed only up to
 //! a completed checkpoint.
@@ -30,6 +31,7 @@ mod reselect;
 mod session;
 mod slot;
 mod snapshot;
+mod tape;
 mod unseen;
 mod verify;
 mod watch;

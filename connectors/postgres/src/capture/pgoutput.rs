@@ -155,6 +155,12 @@ impl Parser {
     }
 }
 
+/// The letter of a message of the plugin. A keepalive has none.
+#[inline]
+pub(super) fn kind(message: &[u8]) -> Option<u8> {
+    message.get(25).copied().filter(|_| message[0] == b'w')
+}
+
 #[inline]
 fn cells(size: usize, rest: &mut Bytes<'_>, cells: &mut Vec<Cell>) -> Option<()> {
     rest.take(1)?;

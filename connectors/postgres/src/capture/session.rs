@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use flott_cdc::{Event, LOST_LOG, Problems, Startup, Table};
+use flott_cdc::{Event, Follower, LOST_LOG, Problems, Startup, Table};
 use flott_connector_base::retry::{Backoff, Retry, transient};
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::catalog::{Catalog, row};
 use super::chunks::Chunks;
+use super::log::Paused;
 use super::options::{Capture, Settings, scan_position};
 use super::progress::{Captured, Digest, Lsn, Position, Progress, Slot};
 use super::publication::{self, Publication, TEMPORARY};
@@ -30,7 +31,12 @@ const QUERIES: [(&str, &str); 3] = [("lock_timeout", "5s"), ("row_security", "of
 pub fn run(capture: &Capture) -> Result<()> {
     capture.output.disconnected();
     let mut session = Session::new(capture);
+    let follower = capture.tables[0].follower.as_ref();
+    session.paused = follower.and_then(Follower::take_over);
     let outcome = retry(&mut session);
+    if let Some((follower, paused)) = follower.zip(session.paused.take()) {
+        follower.hand_over(paused);
+    }
     if let Some(name) = &session.temporary_publication {
         // If this fails, the next job without checkpoints drops it.
         _ = session.connect().and_then(|mut control| control.execute(&publication::dropping(name)));
@@ -76,6 +82,8 @@ pub struct Session<'a> {
     /// Until the first session has prepared the server. Later ones go on exactly from what was sent.
     may_repeat: bool,
     pub watch: Watch,
+    /// The stream that a pipeline's last capture or session has read.
+    pub paused: Option<Paused>,
     temporary_publication: Option<String>,
 }
 
@@ -96,6 +104,7 @@ impl<'a> Session<'a> {
             silence,
             may_repeat: true,
             watch: Watch::default(),
+            paused: None,
             temporary_publication: None,
         }
     }
@@ -157,7 +166,11 @@ impl<'a> Session<'a> {
 
     /// Returns at the end of a bounded read, or when the tables have changed.
     fn run(&mut self) -> Result<()> {
-        let (capture, mut control) = (self.capture, self.choose_host()?);
+        let capture = self.capture;
+        let from =
+            capture.output.with_progress(|progress| progress.slot.as_ref().map(|_| progress.position.from));
+        self.paused.take_if(|paused| !from.is_some_and(|from| paused.tape.rewind(from)));
+        let mut control = self.choose_host()?;
         let catalog = match capture.output.progress().slot {
             Some(slot) => {
                 let publication = Publication::read(&mut control, &slot.publication)?;
@@ -368,9 +381,9 @@ impl<'a> Session<'a> {
         format!("flott_{job:x}_{}_{number}", self.capture.attempt)
     }
 
-    /// Fails unless the slot is free, and has the changes since `from`.
+    /// Fails unless the slot is free or read by the paused stream, and has the changes since `from`.
     fn resume(
-        &self,
+        &mut self,
         control: &mut Connection,
         slot: &Slot,
         found: Option<&FoundSlot>,
@@ -398,7 +411,10 @@ impl<'a> Session<'a> {
                 "without checkpoints, the slot '{name}' would keep all of the server's log; SET 'execution.checkpointing.interval'"
             )));
         }
-        found.claim(control, name, &self.job, self.capture.attempt)?;
+        self.paused.take_if(|paused| !found.is_read_by(&paused.connection, &self.job));
+        if self.paused.is_none() {
+            found.claim(control, name, &self.job, self.capture.attempt)?;
+        }
         found.check_holds(name, from)
     }
 

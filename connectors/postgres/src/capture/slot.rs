@@ -52,15 +52,14 @@ pub fn dropping(name: &str) -> String {
 }
 
 /// Begins the stream of changes after those that were sent.
-pub fn start_reading(replication: &mut Connection, progress: &Progress) -> Result<Slot> {
-    let slot = progress.slot.clone().ok_or_else(|| Error::internal("the log is read without a slot"))?;
+pub fn start_reading(replication: &mut Connection, progress: &Progress) -> Result<()> {
+    let slot = progress.slot.as_ref().ok_or_else(|| Error::internal("the log is read without a slot"))?;
     replication.start_copy(&format!(
         "START_REPLICATION SLOT \"{}\" LOGICAL {} (proto_version '1', publication_names '{}')",
         slot.name,
         progress.position.from,
         quote_name(&slot.publication).replace('\'', "''")
-    ))?;
-    Ok(slot)
+    ))
 }
 
 /// Drops a slot once its job has ended and cannot be resumed. `then` are further statements.
@@ -95,6 +94,14 @@ impl FoundSlot {
 
     pub fn is_read(&self) -> bool {
         self.reader.is_some()
+    }
+
+    /// Whether this connection of `job` reads it.
+    pub fn is_read_by(&self, connection: &Connection, job: &str) -> bool {
+        let is_own = |(process, application): &(u32, String)| {
+            *process == connection.process_id() as u32 && application.starts_with(job)
+        };
+        self.reader.as_ref().is_some_and(is_own)
     }
 
     /// Its position, once nobody reads it. Ends a connection that this or an earlier attempt has left behind.

@@ -7,8 +7,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
-use flott_cdc::LOST_LOG;
 use flott_cdc::follow::{self, Inspector, Log};
+use flott_cdc::{Handover, LOST_LOG};
 use flott_connector_base::feed::Feeder;
 use flott_connector_base::mirror::{Attempt, Mirror, TableName};
 use flott_connector_base::retry::{Backoff, Retry};
@@ -127,6 +127,8 @@ pub(super) struct Session<'a> {
     pub is_changing: bool,
     pub inspector: Box<dyn Inspector>,
     pub log: Option<Box<dyn Log>>,
+    /// From the end of a capture to the start of the next.
+    handover: Option<Handover>,
     pub applier: Applier,
     pub readers: Readers,
     /// Of the catalog, at the last look.
@@ -163,6 +165,7 @@ impl<'a> Session<'a> {
             is_changing: false,
             inspector: pipeline.upstream.inspect()?,
             log: None,
+            handover: None,
             applier: Applier::new(mirror.clone()),
             readers: Readers::start(pipeline.upstream.clone(), mirror.clone(), pipeline.readers)?,
             digest: None,
@@ -314,15 +317,19 @@ impl<'a> Session<'a> {
         } else if self.applier.due().is_some() {
             self.applier.roll_back();
         }
-        self.log = None;
+        self.pause_log();
         Ok(())
     }
 
+    fn pause_log(&mut self) {
+        self.handover = self.log.take().map(Log::pause).or(self.handover.take());
+    }
+
     pub fn restart_log(&mut self) -> Result<()> {
-        self.log = None;
-        let (pipeline, scans) = (&self.task.pipeline, self.tables.scans());
+        self.pause_log();
+        let (pipeline, scans, former) = (&self.task.pipeline, self.tables.scans(), self.handover.take());
         if pipeline.is_endless() && !scans.is_empty() {
-            self.log = Some(pipeline.upstream.follow(&scans, &self.progress, &self.task.reader)?);
+            self.log = Some(pipeline.upstream.follow(&scans, &self.progress, &self.task.reader, former)?);
         }
         Ok(())
     }
@@ -411,8 +418,9 @@ impl<'a> Session<'a> {
             return Err(error);
         }
         self.applier.roll_back();
-        self.log = None;
+        self.pause_log();
         if error.subject() == Some(LOST_LOG) {
+            self.handover = None;
             let cause = error.message().split(';').next().unwrap_or_default();
             notices::say(&format!("{cause}; the job reads all tables again"));
             self.task.pipeline.upstream.release(&self.progress)?;
