@@ -166,6 +166,8 @@ impl Revision {
     pub(crate) const EXACT_FLOATS: Revision = Revision(12);
     /// A sink refuses a key that its column would round.
     pub(crate) const REFUSES_ROUNDED_KEYS: Revision = Revision(13);
+    /// More joins of changing tables make no pairs: tests for a partner, as-of joins, and those below an aggregate.
+    pub(crate) const SPARES_CHANGING_PAIRS: Revision = Revision(14);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -175,7 +177,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::REFUSES_ROUNDED_KEYS
+        Revision::SPARES_CHANGING_PAIRS
     }
 }
 
@@ -250,6 +252,15 @@ impl PlannerSettings {
 
     pub(crate) fn has_semi_joins(&self) -> bool {
         self.revision >= Revision::SEMI_JOINS && self.reduces_streams()
+    }
+
+    pub(crate) fn spares_changing_pairs(&self) -> bool {
+        self.revision >= Revision::SPARES_CHANGING_PAIRS && self.reduces_streams() && self.state_ttl.is_zero()
+    }
+
+    /// Batch operators have no state that an earlier revision could have stored.
+    pub(crate) fn spares_more_pairs(&self) -> bool {
+        self.spares_changing_pairs() || self.uses_batch_operators() && self.avoids_pairs()
     }
 
     /// Whether a key of this type is stored as a value too. A key turns `-0.0` into `0.0`, so its row would be retracted with

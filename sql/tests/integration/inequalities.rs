@@ -58,7 +58,7 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
 
 pub const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 29] = [
+const CONDITIONS: [&str; 32] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -88,6 +88,9 @@ const CONDITIONS: [&str; 29] = [
     "a.id + b.id < 150 AND (a.k < b.k OR a.k = b.k AND a.x >= b.x)",
     "a.id + b.id < 150 AND (a.k > b.k OR a.k >= b.k AND a.s > b.s) AND a.y > b.y",
     "a.id + b.id < 150 AND (a.d < b.d OR b.d = a.d AND 100 / (a.y + 99) > b.k)",
+    "a.id + b.id < 150 AND a.x >= b.x - 9 AND (a.x < b.y OR b.y IS NULL)",
+    "a.id + b.id < 150 AND (b.ts IS NULL OR b.ts <= a.ts) AND (a.m <= b.m + 3 OR a.m IS NULL)",
+    "a.id + b.id < 150 AND (CAST(a.ts AS DATE) > CAST(b.ts AS DATE) OR CAST(b.ts AS DATE) IS NULL)",
 ];
 
 /// The same condition, in which no inequality can be found.

@@ -8,6 +8,7 @@ mod captures;
 mod cases;
 mod catalogs;
 mod changelogs;
+mod changing_pairs;
 mod check;
 mod consolidation;
 mod contenders;

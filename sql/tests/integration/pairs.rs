@@ -39,13 +39,13 @@ pub fn rows(way: &Way, settings: &str, query: &str) -> Result<Vec<String>, Strin
     way.table(&format!("{settings}{}", tables(folder.path())), query)
 }
 
-const JOINS: [&str; 4] = ["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"];
+pub const JOINS: [&str; 4] = ["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"];
 
 pub fn plan(way: &Way, query: &str) -> Result<String, String> {
     Ok(rows(way, "", &format!("EXPLAIN {query}"))?.concat())
 }
 
-fn same_as_without_rules(query: &str, ways: &[&Way]) -> Result<(), String> {
+pub fn same_as_without_rules(query: &str, ways: &[&Way]) -> Result<(), String> {
     let plainly = "SET 'table.optimizer.rules-enabled' = 'false';";
     let wanted = rows(&BATCH, plainly, query).map_err(|error| format!("{query}: {error}"))?;
     in_each_way(query, ways, &|way| same_rows(&wanted, &rows(way, "", query)?))
@@ -61,7 +61,7 @@ pub fn check(queries: &[impl AsRef<str> + Sync], step: &str, ways: &[&Way]) {
     });
 }
 
-fn aggregate_of_a_join(random: &mut Grammar) -> String {
+pub fn aggregate_of_a_join(random: &mut Grammar) -> String {
     let tables = &["a", "b", "c"][..2 + usize::from(random.below(3) == 0)];
     let mut from = "t a".to_owned();
     for (at, own) in tables.iter().enumerate().skip(1) {

@@ -10,6 +10,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("$TRY_MULTIPLY", "ANY, ANY -> SAME", |call| leniently("*", call)),
     function("$TRY_DIVIDE", "ANY, ANY -> SAME", |call| leniently("/", call)),
     function("$TRY_MOD", "ANY, ANY -> SAME", |call| leniently("MOD", call)),
+    function("$TRY_FLOOR", "UNIT, DATETIME", |call| leniently("$FLOOR", call))
+        .rule(|args| Some(args[1].ty.clone())),
 ];
 
 fn leniently(name: &str, call: &Call) -> Output {

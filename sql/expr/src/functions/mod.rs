@@ -4,6 +4,7 @@ mod absent;
 mod arithmetic;
 mod backtracker;
 mod bitmaps;
+mod buckets;
 pub(crate) mod cast;
 mod charsets;
 mod class_pattern;
@@ -41,9 +42,10 @@ pub(crate) use self::collections::loose_constructor;
 use crate::Expr;
 use crate::kernel::{Call, Output, Pattern, Prepared, prepare};
 
-const FAMILIES: [&[Function]; 23] = [
+const FAMILIES: [&[Function]; 24] = [
     bitmaps::FUNCTIONS,
     arithmetic::FUNCTIONS,
+    buckets::FUNCTIONS,
     cast::FUNCTIONS,
     charsets::FUNCTIONS,
     collections::FUNCTIONS,

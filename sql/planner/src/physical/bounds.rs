@@ -17,8 +17,8 @@ use flott_types::{Type, ZoneId};
 
 use super::inequality::Inequality;
 use crate::exprs::{
-    ExprExt, all_of, columns, conjuncts, fixed_unit_ms, inequalities, is_constant, is_safe, scale_of, widens,
-    without_casts,
+    ExprExt, all_of, columns, conjuncts, fixed_unit_ms, inequalities, is_constant, is_exact, is_safe,
+    scale_of, widens, without_casts,
 };
 use crate::logical::of_one_side;
 
@@ -33,6 +33,8 @@ enum Adjustment {
     Strict,
     /// Both are doubles, and this is added to the larger. Times count in milliseconds.
     Slack(f64),
+    /// Both are doubles, and NULL is this infinity.
+    Open(f64),
     /// That of this side is the start of the other, or a pattern of `LIKE`.
     Prefix {
         side: usize,
@@ -66,7 +68,8 @@ impl Implied {
     fn compiled(&self, larger: usize, guards: &[Option<Expr>; 2], zone: ZoneId) -> Result<Bound> {
         let program = |side: usize| {
             let mut value = self.operands[side].clone();
-            if matches!(self.adjustment, Adjustment::Slack(_)) && value.ty.is_numeric() {
+            if matches!(self.adjustment, Adjustment::Slack(_) | Adjustment::Open(_)) && value.ty.is_numeric()
+            {
                 value = value.cast(&Type::Double)?;
             }
             if let Some(guard) = &guards[side] {
@@ -113,7 +116,7 @@ pub fn bounds(
         all.extend(
             Inequality::implied_by(one, left_width).map(plain).chain(distances(one, left_width, zone)),
         );
-        all.extend(prefix(one, left_width).into_iter().flatten());
+        all.extend(prefix(one, left_width).into_iter().flatten().chain(open_end(one, left_width)));
     }
     let [less, more] =
         [1, 0].map(|larger| Vec::from_iter(all.iter().filter(|one| one.larger == larger).take(CHOICES_MAX)));
@@ -156,6 +159,7 @@ impl Bound {
         let values = program.run(rows, 0).ok()?.columns()[0].clone();
         let slack = match self.adjustment {
             Adjustment::Slack(slack) => slack,
+            Adjustment::Open(_) => 0.0,
             Adjustment::Prefix { side: own, is_pattern } if own == side => {
                 return limits_of_prefixes(&values, is_pattern, side == self.larger);
             }
@@ -165,7 +169,9 @@ impl Bound {
         let values = doubles(&values, ty)?;
         // The margins cover the rounding of doubles here, and that of a difference of floats in the query.
         let widened = |value: f64| value + slack + slack.abs() * 1e-6 + value.abs() * 1e-14;
-        Some(Arc::new(if side == self.larger { values.unary(widened) } else { values }))
+        let values = if side == self.larger { values.unary(widened) } else { values };
+        let Adjustment::Open(end) = self.adjustment else { return Some(Arc::new(values)) };
+        Some(Arc::new(Float64Array::from_iter_values(values.iter().map(|value| value.unwrap_or(end)))))
     }
 }
 
@@ -268,6 +274,26 @@ fn distances(condition: &Expr, left_width: usize, zone: ZoneId) -> Vec<Implied> 
         Some(Implied::new(operands, larger, Adjustment::Slack(slack)))
     };
     limits.into_iter().filter_map(implied).collect()
+}
+
+/// What a range without an end implies, such as `a.ts < b.valid_to OR b.valid_to IS NULL`.
+fn open_end(condition: &Expr, left_width: usize) -> Option<Implied> {
+    let ("OR", [one, other]) = condition.as_call()? else { return None };
+    [(one, other), (other, one)].into_iter().find_map(|(test, comparison)| {
+        let (("IS NULL", [end]), &[(small, large, _)]) = (test.as_call()?, &inequalities(comparison)[..])
+        else {
+            return None;
+        };
+        let is_end = |(operand, _): &(&Expr, f64)| without_casts(operand, widens) == end || *operand == end;
+        let (_, infinity) = [(large, f64::INFINITY), (small, f64::NEG_INFINITY)].into_iter().find(is_end)?;
+        let as_number = |operand: &Expr| match operand.ty {
+            Type::Date => operand.clone().cast(&Type::Timestamp(3)).ok(),
+            Type::Timestamp(_) | Type::TimestampLtz(_) => Some(operand.clone()),
+            _ => (operand.ty.is_numeric() && is_exact(&operand.ty)).then(|| operand.clone()),
+        };
+        let (operands, larger) = opposed(&as_number(small)?, &as_number(large)?, left_width)?;
+        (small.ty == large.ty).then(|| Implied::new(operands, larger, Adjustment::Open(infinity)))
+    })
 }
 
 /// Two values of different sides, each over its own, and the side of the second.

@@ -3,7 +3,8 @@
 //!
 //! An input is grouped by what is read of it, except by its own aggregates. Each group also counts its rows. That count
 //! weighs the sums and counts of the other input. On streams a `DISTINCT` moves, since it makes no updates. Other
-//! aggregates move only if both inputs then have one row for each key, so that an update meets one partner.
+//! aggregates move into the inputs that then have one row for each key. An update then meets one partner, or as many as
+//! its row would have met.
 
 mod factors;
 
@@ -14,7 +15,9 @@ use flott_table::aggregate::Function;
 use flott_types::Type;
 
 use super::decorrelation::running_join;
-use super::properties::{is_by_window, join_below, keeps_all, may_multiply};
+use super::properties::{
+    is_by_window, join_below, keeps_all, keys_of, may_multiply, may_multiply_after_joins, seem_decided,
+};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, intern, is_exact, is_plain_key, is_safe, predicate, rejects_nulls};
 use crate::logical::{Aggregate, Joining, Op, Rel, of_one_side};
@@ -154,13 +157,20 @@ impl Grouping<'_> {
             return None;
         }
         let joined_by = Joining::of(&self.join.inputs, self.on).keys;
-        let is_unique = keys.iter().all(|key| joined_by.iter().any(|one| one.sides[side] == *key));
+        let (joined_by, looks_deeper) = (keys_of(&joined_by, side), settings.spares_changing_pairs());
+        let is_unique = keys.iter().all(|key| joined_by.contains(key))
+            || looks_deeper && seem_decided(input, &[&joined_by[..], &keys].concat(), joined_by.len());
+        let multiplies = may_multiply(&self.join.inputs, self.on)
+            || looks_deeper && may_multiply_after_joins(&self.join.inputs, self.on);
         if !input.is_batch {
-            let pays = is_unique && !is_by_window(input, &keys) && may_multiply(&self.join.inputs, self.on);
-            let rel = pays.then(|| match calls.is_empty() {
+            let pays = is_unique && !is_by_window(input, &keys) && multiplies;
+            let mut rel = pays.then(|| match calls.is_empty() {
                 true => input.clone().project(keys.clone()).key_set(),
                 false => input.clone().group(keys.clone(), calls.clone()).at(self.rel.span),
             })?;
+            if looks_deeper && !calls.is_empty() {
+                push(&mut rel, settings);
+            }
             return Some((Gain::Guard(Reverse(0.0)), Reduced { rel, keys, calls, is_unique }));
         }
         let mut rel = input.clone().group(keys.clone(), calls.clone()).at(self.rel.span);
@@ -172,7 +182,7 @@ impl Grouping<'_> {
             && self.join.rows() >= JOINED_ROWS_MIN.max(JOINED_SHARE_MIN * rows)
         {
             Gain::Rows(rows - groups)
-        } else if is_unique && may_multiply(&self.join.inputs, self.on) {
+        } else if is_unique && multiplies {
             Gain::Guard(Reverse(rows))
         } else {
             return None;
@@ -186,7 +196,7 @@ impl Grouping<'_> {
         for side in [1, 0] {
             if let (calls, keys) = self.needs(side)
                 && keys.is_empty()
-                && self.rel.is_batch
+                && (self.rel.is_batch || settings.spares_changing_pairs() && !calls.is_empty())
                 && let Some(join) = running_join(self.rel, self.join, side, &calls, settings)
             {
                 let rel = self.join.inputs[side].clone().group(Vec::new(), calls.clone());
@@ -196,8 +206,15 @@ impl Grouping<'_> {
         }
         let mut found = Vec::from_iter((0..2).filter_map(|side| Some((side, self.reduced(side, settings)?))));
         if !self.rel.is_batch && !self.parts.is_empty() {
-            let both = <[_; 2]>::try_from(found).ok()?;
-            return Some((both.map(|(_, (_, reduced))| Some(reduced)), None));
+            // Over inserts, other calls would begin to store their values for retractions.
+            let is_sum = |part: &Aggregate| {
+                !part.is_distinct && matches!(part.function, Function::Count | Function::Sum)
+            };
+            let takes_one =
+                settings.spares_changing_pairs() && (self.join.updates || self.parts.iter().all(is_sum));
+            (found.len() + usize::from(takes_one) > 1).then_some(())?;
+            found.into_iter().for_each(|(side, (_, reduced))| chosen[side] = Some(reduced));
+            return Some((chosen, None));
         }
         if matches!(&found[..], [(_, first), (_, second)] if first.0 < second.0) {
             found.reverse();

@@ -1,17 +1,52 @@
 //! Finds the nearest rows without pairing all earlier ones, where a query numbers the pairs of a join and keeps the first.
 //!
 //! A partition's first n pairs are also among the first n of their own rows. So each row needs only its n nearest partners.
+//! One is enough for a grouping that ignores copies, and reads only the nearest value of the partners, or only their key.
 
-use super::decorrelation::nearest_join;
+use flott_expr::Expr;
+use flott_table::aggregate::Function;
+
+use super::decorrelation::{any_join, nearest_join};
 use super::properties::{join_below, replace_join_below};
 use super::rewrite::Rewrite;
-use crate::exprs::columns;
-use crate::logical::{Op, Order, Rel, of_one_side};
+use crate::exprs::{ExprExt, columns, is_exact, widened_column};
+use crate::logical::{Aggregate, Joining, Op, Order, Rel, of_one_side};
 use crate::settings::PlannerSettings;
 
-pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
+pub const RULE: Rewrite =
+    Rewrite::Planned(|rel, settings| _ = below_rank(rel, settings).or_else(|| below_grouping(rel, settings)));
 
-fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
+fn below_grouping(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
+    let Op::Group { keys, calls } = &rel.op else { return None };
+    let is_fit = |call: &Aggregate| call.ignores_copies() && call.function.is_basic();
+    (settings.spares_more_pairs() && calls.iter().all(is_fit)).then_some(())?;
+    let (mut keys, mut calls) = (keys.clone(), calls.clone());
+    let exprs = keys.iter_mut().chain(calls.iter_mut().flat_map(Aggregate::exprs_mut));
+    let join = join_below(rel, &mut Vec::from_iter(exprs))?;
+    let Op::Join { on, .. } = &join.op else { return None };
+    let (width, joined_by) = (join.inputs[0].width(), Joining::of(&join.inputs, on).keys);
+    let with_one = |side: usize| {
+        let own_keys = joined_by.iter().filter_map(|key| widened_column(&key.sides[side]));
+        let alike = Vec::from_iter(own_keys.filter(|key| is_exact(&key.ty)).filter_map(Expr::as_column));
+        let tells_apart = |expr: &Expr| {
+            let own = columns([expr]).into_iter().filter(|at| usize::from(*at >= width) == side);
+            own.map(|at| at - side * width).any(|at| !alike.contains(&at))
+        };
+        (!keys.iter().chain(calls.iter().flat_map(|call| &call.filter)).any(tells_apart)).then_some(())?;
+        let mut telling = calls.iter().filter(|call| call.argument.iter().any(tells_apart));
+        let Some(first) = telling.next() else { return any_join(rel, join, side, settings) };
+        let is_same = |call: &Aggregate| call.function == first.function && call.argument == first.argument;
+        (matches!(first.function, Function::Min | Function::Max) && telling.all(is_same)).then_some(())?;
+        let (_, expr) = of_one_side(first.argument.as_ref()?, width)?;
+        let order = Order { expr, descending: first.function == Function::Max, nulls_first: false };
+        nearest_join(rel, join, side, (&[order], 1), settings)
+    };
+    let joined = [1, 0].into_iter().find_map(with_one)?;
+    replace_join_below(rel, joined);
+    Some(())
+}
+
+fn below_rank(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let Op::Rank { partition, order, limit: Some(limit) } = &rel.op else { return None };
     let (mut partition, mut order) = (partition.clone(), order.clone());
     let exprs = partition.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr));

@@ -1,17 +1,21 @@
 //! Turns `a LEFT JOIN b ON a.k = b.k WHERE b.k IS NULL` into an anti join, which makes no pairs.
 //!
 //! On streams, equalities alone need only the distinct keys of `b`. With one inequality and no time to live the join becomes
-//! a `NOT EXISTS`, which compares each row with one extreme of its key. Other conditions need a `b` of inserts.
+//! a `NOT EXISTS`, which compares each row with one extreme of its key. Other conditions need a `b` of inserts,
+//! or branches that such extremes decide.
 
 use flott_expr::Expr;
+use flott_syntax::Span;
 
+use super::decorrelation::lacking_join;
 use super::properties::{is_by_window, seems_unique};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, columns, inequalities, intern, is_plain_key, predicate};
+use crate::exprs::{ExprExt, columns, inequalities, intern, is_plain_key, is_safe, predicate};
 use crate::logical::{
     Apply, Dependent, JOINED_KEYS, JoinKey, Joining, Op, Rel, Semi, Test, has_parameter, of_one_side,
     parameter,
 };
+use crate::settings::PlannerSettings;
 
 pub const RULE: Rewrite = Rewrite::Nodes(|rel| {
     rewrite(rel, |_, _| true, |inputs, on| Rel::semi_join(inputs, Semi::Unmatched, on));
@@ -26,6 +30,7 @@ pub const ON_OTHER_STREAMS: Rewrite = Rewrite::Planned(|rel, settings| {
     rewrite(rel, |join, on| of(join, on).is_some_and(|it| it.needs_only_keys(join)), without_keys);
     let anti_join = |inputs, on| Rel::semi_join(inputs, Semi::Unmatched, on);
     rewrite(rel, |join, on| of(join, on).is_some_and(|it| it.is_compared_with_inserts(join)), anti_join);
+    with_changing_partners(rel, settings);
 });
 
 /// The binder counts scopes from 1. Subqueries are removed from the inside, so all of these can have the same.
@@ -88,6 +93,26 @@ fn can_expire(rel: &Rel) -> bool {
     matches!(rel.op, Op::Scan(_) | Op::Calc { .. } | Op::Unnest(_) | Op::Union)
         && !rel.updates
         && rel.inputs.iter().all(|input| input.is_bounded == rel.is_bounded && can_expire(input))
+}
+
+/// Over inserts, the left join itself skips the pairs that an `IS NULL` drops.
+fn with_changing_partners(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
+    let (Op::Calc { filter, .. }, [join]) = (&rel.op, &mut rel.inputs[..]) else { return None };
+    let Op::Join { outer: [true, false] | [false, true], on } = &join.op else { return None };
+    // The joins of subqueries have one partner at most.
+    let is_written = join.span != Span::empty();
+    let side = Padded::of(join, on).filter(|_| join.is_regular_join() && is_written)?.side;
+    let tested = |condition: &Expr| match condition.as_call()? {
+        ("IS NULL", [value]) => {
+            of_one_side(value, join.inputs[0].width()).filter(|it| it.0 == side)?.1.as_column()
+        }
+        _ => None,
+    };
+    let column = filter.iter().take_while(|one| is_safe(one)).find_map(tested)?;
+    let rows = lacking_join(join, side, column, settings)?;
+    let project = rows.columns();
+    join.replace_by(rows, project);
+    Some(())
 }
 
 fn without_keys(inputs: [Rel; 2], on: Vec<Expr>) -> Rel {

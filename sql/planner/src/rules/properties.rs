@@ -5,7 +5,7 @@ use flott_expr::Expr;
 use super::reads::of_inputs;
 use crate::exprs::{ExprExt, columns, is_exact, widened_column};
 use crate::logical::estimate::Basis;
-use crate::logical::{Joining, Op, Rel};
+use crate::logical::{JoinKey, Joining, Op, Rel, of_one_side};
 use crate::settings::PlannerSettings;
 
 /// With fewer rows on one side, testing all pairs costs less than the operators that would avoid it.
@@ -47,10 +47,50 @@ pub fn seems_unique(rel: &Rel, keys: &[Expr]) -> bool {
 /// Whether one key of a join may have many rows on both sides.
 pub fn may_multiply(inputs: &[Rel], on: &[Expr]) -> bool {
     let keys = Joining::of(inputs, on).keys;
-    inputs.iter().enumerate().all(|(side, input)| {
-        let own = Vec::from_iter(keys.iter().map(|key| key.sides[side].clone()));
-        input.rows() > PAIRED_ROWS_MAX && !seems_unique(input, &own)
+    (0..2).all(|side| {
+        inputs[side].rows() > PAIRED_ROWS_MAX && !seems_unique(&inputs[side], &keys_of(&keys, side))
     })
+}
+
+/// The same, also if an input repeats a unique key for each of its partners in an earlier join. Estimates miss that.
+pub fn may_multiply_after_joins(inputs: &[Rel], on: &[Expr]) -> bool {
+    let keys = Joining::of(inputs, on).keys;
+    (0..2)
+        .all(|side| inputs[side].rows() > PAIRED_ROWS_MAX && may_repeat(&inputs[side], &keys_of(&keys, side)))
+}
+
+pub fn keys_of(keys: &[JoinKey], side: usize) -> Vec<Expr> {
+    keys.iter().map(|key| key.sides[side].clone()).collect()
+}
+
+fn may_repeat(rel: &Rel, keys: &[Expr]) -> bool {
+    let Some((join, on, side, own)) = source_of(rel, keys) else { return !seems_unique(rel, keys) };
+    let others = keys_of(&Joining::of(&join.inputs, on).keys, 1 - side);
+    may_repeat(&join.inputs[side], &own) || may_repeat(&join.inputs[1 - side], &others)
+}
+
+/// Whether rows that agree in the first `count` values seem to agree in all, as those of one table's row below joins.
+pub fn seem_decided(rel: &Rel, values: &[Expr], count: usize) -> bool {
+    match source_of(rel, values) {
+        Some((join, _, side, own)) => seem_decided(&join.inputs[side], &own, count),
+        None => seems_unique(rel, &values[..count]),
+    }
+}
+
+/// The join below a node's calcs with its conditions, the one input that has all these values, and the values over that.
+fn source_of<'a>(rel: &'a Rel, values: &[Expr]) -> Option<(&'a Rel, &'a [Expr], usize, Vec<Expr>)> {
+    match &rel.op {
+        Op::Calc { project, .. } => {
+            let below = values.iter().map(|value| value.can_inline(project).then(|| value.inline(project)));
+            source_of(&rel.inputs[0], &below.collect::<Option<Vec<_>>>()?)
+        }
+        Op::Join { on, .. } if rel.is_regular_join() => {
+            let each = values.iter().map(|value| of_one_side(value, rel.inputs[0].width()));
+            let (sides, own): (Vec<_>, Vec<_>) = each.collect::<Option<_>>()?;
+            sides.iter().all(|side| *side == sides[0]).then_some((rel, &on[..], *sides.first()?, own))
+        }
+        _ => None,
+    }
 }
 
 /// A sum of floats depends on their order, and a rank breaks ties at will.

@@ -8,9 +8,10 @@ use flott_schema::Result;
 
 use super::rewrite::Rewrite;
 use super::{
-    aggregate_pushdown, array_join, as_of_join, decorrelation, false_filter_elimination, join_elimination,
-    join_reordering, null_safe_equality, or_expansion, or_factoring, outer_join_simplification,
-    outer_to_anti_join, partner_limit, predicate_pushdown, reuse_filters, semi_join_reduction,
+    aggregate_pushdown, array_join, as_of_join, calendar_keys, decorrelation, false_filter_elimination,
+    join_elimination, join_reordering, null_safe_equality, or_expansion, or_factoring,
+    outer_join_simplification, outer_to_anti_join, partner_limit, predicate_pushdown, reuse_filters,
+    semi_join_reduction,
 };
 use crate::former::Feature;
 use crate::logical::Rel;
@@ -27,10 +28,11 @@ enum Applies {
     ExpandingWithBatchOperators,
     /// It changes how often an expression is computed, and which keys are unique.
     AvoidingPairs,
+    SparingMorePairs,
     WithSemiJoinsOfStreams,
 }
 
-const RULES: [(&str, Applies, Rewrite); 16] = [
+const RULES: [(&str, Applies, Rewrite); 17] = [
     ("or_factoring", Applies::Always, or_factoring::RULE),
     ("outer_join_simplification", Applies::Always, outer_join_simplification::RULE),
     ("predicate_pushdown", Applies::Always, predicate_pushdown::RULE),
@@ -40,6 +42,7 @@ const RULES: [(&str, Applies, Rewrite); 16] = [
     ("outer_to_anti_join", Applies::WithSemiJoinsOfStreams, outer_to_anti_join::ON_OTHER_STREAMS),
     ("join_elimination", Applies::InBatch, join_elimination::RULE),
     ("join_reordering", Applies::Always, join_reordering::RULE),
+    ("calendar_keys", Applies::SparingMorePairs, calendar_keys::RULE),
     ("as_of_join", Applies::AvoidingPairs, as_of_join::RULE),
     ("partner_limit", Applies::AvoidingPairs, partner_limit::RULE),
     ("aggregate_pushdown", Applies::AvoidingPairs, aggregate_pushdown::RULE),
@@ -68,6 +71,7 @@ pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
             Applies::InBatch => settings.is_batch,
             Applies::WithBatchOperators => settings.uses_batch_operators(),
             Applies::AvoidingPairs => settings.avoids_pairs(),
+            Applies::SparingMorePairs => settings.spares_more_pairs(),
             Applies::WithSemiJoinsOfStreams => settings.has_semi_joins(),
             Applies::Expanding => settings.expands_disjunctions(),
             Applies::ExpandingWithBatchOperators => {

@@ -10,6 +10,7 @@ use flott_syntax::Span;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
+use super::branches::{any_of, not};
 use super::outer::{Comparison, Lifted, Outer, Parameters, equal, is_outer_only, shifted};
 use super::value::has_one_row;
 use crate::exprs::{ExprExt, implied_inequalities, intern, is_exact};
@@ -178,6 +179,11 @@ impl Outer<'_> {
                 .at(self.span));
         }
         let [left, _] = inputs;
+        if let Some(branches) = self.branches_in_place_of_pairs(&part)? {
+            let (joined, answers) = self.answers(left, branches)?;
+            let filter = if wanted { vec![any_of(answers)] } else { answers.into_iter().map(not).collect() };
+            return Ok(joined.filter(filter).truncate(width));
+        }
         let (joined, marker) = self.with_keys(left, part, !wanted)?;
         Ok(if wanted { joined } else { joined.filter(vec![is_null(&marker)?]) }.truncate(width))
     }
@@ -228,6 +234,9 @@ impl Outer<'_> {
     }
 
     fn has_row(&self, left: Rel, part: Lifted) -> Result<(Rel, Expr)> {
+        if let Some(branches) = self.branches_in_place_of_pairs(&part)? {
+            return self.answers(left, branches).map(|(joined, answers)| (joined, any_of(answers)));
+        }
         let (joined, marker) = self.with_keys(left, part, true)?;
         Ok((joined, Expr::call("IS NOT NULL", vec![marker])?))
     }
@@ -271,7 +280,7 @@ impl Outer<'_> {
     }
 
     /// Joins the distinct keys of the subquery. Also returns a column of these that is never NULL.
-    fn with_keys(&self, left: Rel, part: Lifted, is_outer: bool) -> Result<(Rel, Expr)> {
+    pub(super) fn with_keys(&self, left: Rel, part: Lifted, is_outer: bool) -> Result<(Rel, Expr)> {
         let mut part = Lifted { columns: Vec::new(), ..part };
         if let Some((extremes, on)) = self.extremes(&part, is_outer || left.updates || part.rel.updates)? {
             let on = self.beside(&left, &on);

@@ -5,6 +5,7 @@
 //! Queries".
 
 mod band;
+mod branches;
 mod exists;
 mod flags;
 mod inserts;
@@ -12,9 +13,10 @@ mod lift;
 mod others;
 mod outer;
 mod paired;
+mod pushdown;
 mod remove;
 mod running;
 mod value;
 
-pub use paired::{nearest_join, running_join};
+pub use paired::{any_join, lacking_join, nearest_join, running_join};
 pub use remove::remove;

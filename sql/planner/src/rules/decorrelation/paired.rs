@@ -1,14 +1,15 @@
-//! Treats one input of a join as a subquery of the other, so that `running` can replace their pairs.
+//! Treats one input of a join as a subquery of the other, so that `running` or `branches` can replace their pairs.
 
 use std::cell::Cell;
 
 use flott_expr::Expr;
 
+use super::branches::{any_of, not};
 use super::outer::{Lifted, Outer};
 use super::running::Probes;
-use crate::exprs::{ExprExt, predicate};
-use crate::logical::{Aggregate, Op, Order, Rel, parameter};
-use crate::rules::properties::may_multiply;
+use crate::exprs::{ExprExt, predicate, rejects_nulls};
+use crate::logical::{Aggregate, Op, Order, Rel, ReuseId, parameter};
+use crate::rules::properties::{may_differ, may_multiply, may_multiply_after_joins};
 use crate::settings::PlannerSettings;
 
 /// No other subquery is left.
@@ -42,7 +43,9 @@ fn replaced(
     if side == 0 {
         columns.rotate_left(rows.width());
     }
-    may_multiply(&join.inputs, on).then(|| rel.project(columns))
+    let multiplies = may_multiply(&join.inputs, on)
+        || settings.spares_more_pairs() && may_multiply_after_joins(&join.inputs, on);
+    multiplies.then(|| rel.project(columns))
 }
 
 /// The join with the aggregates of each row's partners, of which the first counts them. `reader` is the grouping.
@@ -66,6 +69,47 @@ pub fn running_join(
             }
         }
         Some(totals)
+    })
+}
+
+/// The rows of an outer join that have NULL in a `column` of its padded `side`.
+///
+/// Those are the rows without a partner, and the pairs with the few partners that lack the value.
+pub fn lacking_join(join: &Rel, side: usize, column: usize, settings: &PlannerSettings) -> Option<Rel> {
+    replaced(join, side, settings, |outer, part, _| {
+        let (mut part, own) = (Lifted { conditions: Vec::new(), ..part.clone() }, &part.conditions);
+        let test = |name| predicate(name, vec![join.inputs[side].column(column)]);
+        let may_lack = !own.iter().any(|one| rejects_nulls(one, &|at| at == column));
+        if may_lack && may_differ(&part.rel, own.iter().chain([&test("IS NULL")])) {
+            part.rel = part.rel.reuse(ReuseId::default(), true);
+        }
+        let part = outer.restricted(part, own);
+        let known = outer.restricted(part.clone(), &Vec::from_iter(may_lack.then(|| test("IS NOT NULL"))));
+        let (marked, answers) = outer.answers(outer.rows.clone(), outer.branches(&known)?).ok()?;
+        let (rel, others) = if may_lack {
+            let lacking = part.rel.filter_here(vec![test("IS NULL")]);
+            let lacking = lacking.project([&part.columns[..], &[Expr::boolean(true)]].concat());
+            let (on, others) =
+                (outer.beside(&marked, &part.conditions), outer.beside(&marked, &part.columns));
+            let joined = Rel::regular_join([marked, lacking], [true, false], on).at(join.span);
+            let is_pair = predicate("IS NOT NULL", vec![joined.column(joined.width() - 1)]);
+            (joined.filter_here(vec![predicate("OR", vec![is_pair, not(any_of(answers))])]), others)
+        } else {
+            let padding = part.columns.iter().map(|column| Expr::null(column.ty.clone()));
+            (marked.filter(answers.into_iter().map(not).collect()), padding.collect())
+        };
+        Some(Lifted { rel, columns: [outer.rows.columns(), others].concat(), conditions: Vec::new() })
+    })
+}
+
+/// The join with one partner of each row, from a band. `reader` is a grouping that cannot tell the partners apart.
+pub fn any_join(reader: &Rel, join: &Rel, side: usize, settings: &PlannerSettings) -> Option<Rel> {
+    replaced(join, side, settings, |outer, part, kind| {
+        let [_, high] = outer.both_ends(&part.conditions)?;
+        let latest = [Order { expr: high.inner, descending: true, nulls_first: false }];
+        let mut nearest = outer.nearest(reader, part, (&latest, 1), kind)?;
+        nearest.columns.truncate(join.width());
+        Some(nearest)
     })
 }
 

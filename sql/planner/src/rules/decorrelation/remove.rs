@@ -5,8 +5,8 @@ use std::cell::Cell;
 use flott_schema::{Error, Result};
 use flott_syntax::{Span, located};
 
-use super::flags;
 use super::outer::{Outer, computed};
+use super::{flags, pushdown};
 use crate::exprs::{ExprExt, columns};
 use crate::logical::{Dependent, Op, Rel, ReuseId};
 use crate::settings::PlannerSettings;
@@ -14,7 +14,10 @@ use crate::settings::PlannerSettings;
 /// The joins for a subquery may repeat both of its inputs, so nesting can grow a tree exponentially.
 const NODES_MAX: usize = 20_000;
 
-pub fn remove(rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
+pub fn remove(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
+    if settings.spares_more_pairs() && !settings.without_rewrites {
+        pushdown::RULE.visit(&mut rel, settings);
+    }
     Ok(without_subqueries(rel, settings)?.0)
 }
 

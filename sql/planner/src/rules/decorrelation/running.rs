@@ -28,6 +28,15 @@ pub enum Probes {
     Rows { is_outer: bool },
 }
 
+/// Which results a row decides. On a stream it costs as much.
+#[derive(Clone, Copy, PartialEq)]
+enum Reach {
+    /// Those up to the next few rows.
+    NextRows,
+    /// All later ones. That is cheap near the end of the order, as for a time. If each row is a probe too, its pairs cost no less.
+    End,
+}
+
 /// Rows and probes in one relation.
 struct Merged {
     rel: Rel,
@@ -79,13 +88,20 @@ fn is_spread(call: &Aggregate) -> bool {
 
 impl Outer<'_> {
     /// Whether the rows of a part below the operator `rel` may be sorted by a comparison.
-    fn may_sort(&self, rel: &Rel, part: &Lifted, comparison: &Comparison) -> bool {
+    fn may_sort(&self, rel: &Rel, part: &Lifted, comparison: &Comparison, reach: Reach) -> bool {
         let Comparison { keys, name, inner, outer, .. } = comparison;
-        // On a stream, only a row near the end of the order is cheap.
-        let is_time = part.rel.role_of(inner).is_row_time() && !part.rel.updates;
+        let is_cheap = match part.rel.role_of(inner) {
+            Role::ProcessingTime => false,
+            role if role.is_row_time() && !part.rel.updates => true,
+            _ if !self.settings.spares_changing_pairs() => false,
+            _ => {
+                let is_time = matches!(inner.ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
+                reach == Reach::NextRows || is_time || self.has_all_rows_of(part, comparison)
+            }
+        };
         let is_allowed = self.settings.accumulates_subqueries()
             && rel.ttl_ms == [None; 2]
-            && (rel.is_batch || rel.updates && is_time && self.settings.state_ttl.is_zero())
+            && (rel.is_batch || rel.updates && is_cheap && self.settings.state_ttl.is_zero())
             // Otherwise the join is refused, and with a reason.
             && (!keys.is_empty() || part.rel.is_bounded && self.rows.is_bounded);
         let are_plain =
@@ -93,24 +109,20 @@ impl Outer<'_> {
         is_allowed && are_plain && *name != "<>" && inner.ty == outer.ty
     }
 
-    fn prefix(&self, rel: &Rel, part: &Lifted) -> Option<Comparison> {
-        self.only_comparison(&part.conditions).filter(|comparison| self.may_sort(rel, part, comparison))
-    }
-
-    /// The same in the direction that `first` orders, and a limit on the distance, if there is one.
+    /// The comparison in the direction that `first` orders, and a limit on the distance, if there is one.
     fn prefix_within(
         &self,
         rel: &Rel,
         part: &Lifted,
         first: &Order,
     ) -> Option<(Comparison, Option<Comparison>)> {
-        if let Some(prefix) = self.prefix(rel, part) {
+        let may_sort = |comparison: &Comparison| self.may_sort(rel, part, comparison, Reach::NextRows);
+        if let Some(prefix) = self.only_comparison(&part.conditions).filter(may_sort) {
             return Some((prefix, None));
         }
         let [low, high] = self.both_ends(&part.conditions).filter(|_| self.settings.avoids_pairs())?;
         let (near, far) = if first.descending { (high, low) } else { (low, high) };
-        (near.inner == far.inner && is_safe(&far.outer) && self.may_sort(rel, part, &near))
-            .then_some((near, Some(far)))
+        (near.inner == far.inner && is_safe(&far.outer) && may_sort(&near)).then_some((near, Some(far)))
     }
 
     fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>, kind: Probes) -> Merged {
@@ -168,11 +180,24 @@ impl Outer<'_> {
         // On a stream, a row then costs as much as its frame holds. Its pairs cost that only if each row is a probe too.
         let may_grow =
             |comparison: &Comparison| takes_more && (rel.is_batch || self.has_all_rows_of(part, comparison));
-        // A new row would change the results of all earlier rows, and not only those of the probes.
-        let prefix = self.prefix(rel, part).filter(|found| rel.is_batch || found.name.starts_with('<'));
+        let prefix = self.only_comparison(&part.conditions).filter(|found| {
+            let is_ascending = found.name.starts_with('<');
+            let is_nearest = |call: &Aggregate| {
+                call.function == if is_ascending { Function::Max } else { Function::Min }
+                    && call.filter.is_none()
+                    && call.argument.as_ref().is_some_and(|value| self.local(part, value) == found.inner)
+            };
+            let reach = if calls.iter().all(is_nearest) { Reach::NextRows } else { Reach::End };
+            // Otherwise a new row would change the results of all earlier rows, and not only those of the probes.
+            let may_descend = self.settings.spares_changing_pairs()
+                && (reach == Reach::NextRows || self.has_all_rows_of(part, found));
+            (rel.is_batch || is_ascending || may_descend) && self.may_sort(rel, part, found, reach)
+        });
         let (comparison, frame) = prefix.map(|prefix| (prefix, Extent::RUNNING)).or_else(|| {
             let band = self.band(&part.conditions);
-            band.filter(|(comparison, _)| may_grow(comparison) && self.may_sort(rel, part, comparison))
+            band.filter(|(comparison, _)| {
+                may_grow(comparison) && self.may_sort(rel, part, comparison, Reach::End)
+            })
         })?;
         let (mut values, mut wide) = (Vec::new(), Vec::new());
         for call in calls {
