@@ -4,7 +4,9 @@ The work of a query is its input, and the final rows of the query and of each su
 than 1.5 times as fast. The changes that a stream emits on the way do not count as work.
 """
 
+import json
 import random
+import re
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -22,10 +24,13 @@ WAYS: dict[str, tuple[float, Settings]] = {
     "spilled": (0, {"state.backend.type": "rocksdb", "state.backend.rocksdb.memory.fixed-per-slot": "1 mb"}),
     "files": (0.5, {}),
     "expiring": (0.5, {"table.exec.state.ttl": "1 d"}),
+    "changes": (0.5, {}),
     "batch": (0.5, {"execution.runtime-mode": "batch"}),
 }
 # In the way "files", so many files of a table cover the same time.
 FILES = 8
+# Tables of changes have no event time.
+NEEDS_TIME = re.compile(r"TABLE\(|MATCH_RECOGNIZE|SYSTEM_TIME")
 GROWTH_MAX = 1.5
 # A cheaper run says more about the start of the process than about its rows.
 SECONDS_MIN = 0.05
@@ -58,6 +63,38 @@ def tables(data: Path, rows: int, hot_share: float, key_rows: int = 10, files: i
     return script
 
 
+def changing_tables(data: Path, rows: int, hot_share: float, key_rows: int = 10) -> str:
+    """Those rows as changes, with a primary key. Half of them insert, a tenth deletes, and the others update any earlier row."""
+    tables(data, rows, hot_share, key_rows)
+    folder, script = data / f"random-{rows}-{hot_share:g}-{key_rows}-1", ""
+    for table in TABLES:
+        if not (path := folder / f"{table}.json").exists():
+            draw, lines = random.Random(path.name), []
+            live: list[dict[str, int | str]] = []
+            for at, line in enumerate((folder / table / "0.csv").read_text().splitlines()):
+                (k, n, s, ts), chance = line.split(","), draw.random()
+                row: dict[str, int | str] = {"id": at, "k": int(k), "n": int(n), "s": s, "ts": ts}
+                before = None
+                if live and chance >= 0.5:
+                    place = draw.randrange(len(live))
+                    live[place], live[-1] = live[-1], live[place]
+                    before = live.pop()
+                    row |= {"id": before["id"], "k": before["k"]}
+                after = row if not before or chance < 0.9 else None
+                live.extend([after] if after else [])
+                lines.append(json.dumps({"before": before, "after": after, "op": "d" if not after else "u" if before else "c"}) + "\n")
+            path.write_text("".join(lines))
+        script += f"""CREATE TABLE {table} (id BIGINT, k INT, n BIGINT, s STRING, ts TIMESTAMP(3), PRIMARY KEY (id) NOT ENFORCED)
+            WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'debezium-json');\n"""
+    return script
+
+
+def declared(data: Path, rows: int, way: str) -> str:
+    if way == "changes":
+        return changing_tables(data, rows, WAYS[way][0])
+    return tables(data, rows, WAYS[way][0], files=FILES if way == "files" else 1)
+
+
 def subqueries(query: str) -> Iterator[str]:
     starts = []
     for at, letter in enumerate(query):
@@ -75,8 +112,7 @@ class Finder:
     rows: int
 
     def cost(self, query: str, rows: int, way: str, seconds: float = 0) -> float:
-        declared = tables(self.data, rows, WAYS[way][0], files=FILES if way == "files" else 1)
-        script = f"{declared}CREATE TABLE o WITH ('connector' = 'blackhole') AS {query};"
+        script = f"{declared(self.data, rows, way)}CREATE TABLE o WITH ('connector' = 'blackhole') AS {query};"
         flott = replace(self.flott, limit_seconds=max(self.flott.limit_seconds, seconds))
         return max(SECONDS_MIN, flott.run(script, WAYS[way][1])[0].cpu)
 
@@ -93,6 +129,8 @@ class Finder:
 
     def cliff(self, query: str, way: str) -> str:
         """What is wrong, or nothing."""
+        if way == "changes" and NEEDS_TIME.search(query):
+            return ""
         small = 0.0
         try:
             small = self.cost(query, self.rows, way)

@@ -28,6 +28,13 @@ TOTALS = "(SELECT MOD(k, 100) AS k, SUM(n) AS total FROM t0 GROUP BY MOD(k, 100)
 SESSIONS = windows("SESSION", SHORT, table="t0 PARTITION BY k")
 VERSIONS = "WITH v AS (SELECT k, n, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS r FROM t1) WHERE r = 1)"
 LATEST = "ROW_NUMBER() OVER (PARTITION BY a.ts ORDER BY b.ts DESC)"
+PARTNER = "SELECT id FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 b WHERE b.k = a.k AND {})"
+PARENTS = "(SELECT k, MAX(s) AS name FROM t2 GROUP BY k)"
+RETAINED = """SELECT CAST(a.ts AS DATE) AS first_day, COUNT(DISTINCT a.k) AS came, COUNT(DISTINCT b.k) AS returned
+    FROM t0 a LEFT JOIN t0 b ON a.k = b.k AND TIMESTAMPDIFF(DAY, CAST(a.ts AS DATE), CAST(b.ts AS DATE)) = 1 GROUP BY CAST(a.ts AS DATE)"""
+VALID = """SELECT a.k, b.n FROM t0 a JOIN (SELECT *, LEAD(ts) OVER (PARTITION BY k ORDER BY ts) AS valid_to FROM t1) b
+    ON a.k = b.k AND a.ts >= b.ts AND (a.ts < b.valid_to OR b.valid_to IS NULL)"""
+AS_OF = f"SELECT a.k, b.n FROM {PAIRS} WHERE b.ts = (SELECT MAX(ts) FROM t1 c WHERE c.k = b.k AND c.ts <= a.ts)"
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
 QUERIES = [
@@ -184,4 +191,34 @@ QUERIES = [
         "batch",
         f"SELECT k, (SELECT COUNT(*) {EARLIER} AND b.ts > a.ts - INTERVAL '1' DAY) AS recent FROM t0 a",
     ),
+    ("hot changes: a left join and `IS NULL` of the primary key", "changes", LACKING.format("").replace("b.s", "b.id")),
+    ("hot changes: the same for a later row", "changes", LACKING.format("AND b.ts > a.ts").replace("b.s", "b.id")),
+    ("hot changes: `NOT EXISTS` with a tie-breaker", "changes", PARTNER.format("(b.n > a.n OR b.n = a.n AND b.id > a.id)")),
+    ("hot changes: `NOT EXISTS` within the last day", "changes", PARTNER.format(f"b.ts <= a.ts AND {DAY}")),
+    ("hot changes: a subquery for the last earlier row", "changes", f"SELECT k, ({LAST}) AS n FROM t0 a"),
+    ("hot changes: a subquery that sums all earlier rows", "changes", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
+    ("hot changes: the next time by a join", "changes", f"SELECT a.id, MIN(b.ts) AS later FROM {PAIRS} AND b.ts > a.ts GROUP BY a.id"),
+    ("hot changes: a maximum for each row", "changes", f"SELECT a.id, MAX(b.ts) AS last FROM {PAIRS} GROUP BY a.id"),
+    (
+        "hot changes: a funnel within a day",
+        "changes",
+        f"SELECT COUNT(DISTINCT a.k) AS came, COUNT(DISTINCT b.k) AS stayed FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND b.ts < a.ts AND {DAY}",
+    ),
+    (
+        "hot changes: distinct counts of two tables of children",
+        "changes",
+        f"""SELECT p.k, name, COUNT(DISTINCT a.id) AS one, COUNT(DISTINCT b.id) AS other
+            FROM {PARENTS} p LEFT JOIN t0 a ON a.k = p.k LEFT JOIN t1 b ON b.k = p.k GROUP BY p.k, name""",
+    ),
+    (
+        "hot changes: a join with the rows that a subquery picks",
+        "changes",
+        f"SELECT a.id, b.n FROM {PAIRS} WHERE b.id IN (SELECT MAX(id) FROM t1 GROUP BY k)",
+    ),
+    ("hot stream: an as-of join by `= (SELECT MAX(ts) ..)`", "hot", AS_OF),
+    ("hot batch: that as-of join", "batch", AS_OF),
+    ("hot stream: retention by the day", "hot", RETAINED),
+    ("hot batch: that retention", "batch", RETAINED),
+    ("hot changes: versions with `OR valid_to IS NULL`", "changes", VALID),
+    ("hot batch: those versions", "batch", VALID),
 ]

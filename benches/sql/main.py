@@ -3,7 +3,7 @@
   streams   27 jobs as people write them, beside Flink at its fastest; their final tables are compared with DuckDB's
   circuits  three of those over changes, beside hand-built circuits of the dbsp crate
   network   those jobs with four times the rows on two workers, against one process with two tasks; both take a checkpoint a second
-  cliffs    random queries whose cost grows faster than their work, with even keys, a hot key, a small budget, and in batch mode
+  cliffs    random queries whose cost grows faster than their work, with even keys, a hot key, changes, a small budget, and in batch mode
   everyday  ordinary queries that invite such growth, on 30,000 rows and on ten times as many
   rewrites  the price of the plans for hot keys in those queries, if each key has two rows
   shapes    ordinary jobs over a shop's data, and their growth from a tenth of the rows
@@ -213,9 +213,10 @@ class Bench:
         return [one for one in everyday.QUERIES if re.search(self.args.only or "", one[0])]
 
     def rewrites(self) -> None:
-        tables = cliffs.tables(self.args.data, int(self.args.scale * 300_000), 0, key_rows=2)
         heading("work", "Flott", "with plain pairs", "ratio")
         for title, way, query in self.everyday_queries():
+            make = cliffs.changing_tables if way == "changes" else cliffs.tables
+            tables = make(self.args.data, int(self.args.scale * 300_000), 0, key_rows=2)
             both = [cliffs.WAYS[way][1] | {"table.optimizer.hot-key-rewrites.enabled": is_on} for is_on in ("true", "false")]
             plans = {self.flott.run(f"{tables}EXPLAIN {query};", settings)[1] for settings in both}
             # With even keys, the other plan is quadratic.
