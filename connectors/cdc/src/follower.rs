@@ -17,6 +17,8 @@ pub const LOST_LOG: &str = "log";
 
 /// How long a capture waits for the one before it to end.
 const HANDOVER: Duration = Duration::from_secs(1);
+/// A server that shuts down waits for a connection that nobody answers.
+const UNATTENDED_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
@@ -36,9 +38,11 @@ pub enum Event {
     Ddl,
 }
 
-/// What a capture leaves to its pipeline's next one, such as its connection. Dropping this drops that.
+type Reply = SyncSender<Box<dyn Any + Send>>;
+
+/// Asks for what a capture leaves to its pipeline's next one, such as its connection. Dropping this drops that.
 #[derive(Debug)]
-pub struct Handover(Receiver<Box<dyn Any + Send>>);
+pub struct Handover(SyncSender<Reply>);
 
 #[derive(Debug)]
 pub(crate) struct Inbox {
@@ -46,12 +50,13 @@ pub(crate) struct Inbox {
     pub commit_ms: AtomicI64,
     pub wants_look: AtomicBool,
     former: Mutex<Option<Handover>>,
-    next: SyncSender<Box<dyn Any + Send>>,
+    next: Mutex<Option<Receiver<Reply>>>,
 }
 
 impl Inbox {
     pub fn new(former: Option<Handover>) -> (Arc<Self>, Handover) {
-        let ((next, own), former) = (sync_channel(1), Mutex::new(former));
+        let (own, next) = sync_channel(1);
+        let (former, next) = (Mutex::new(former), Mutex::new(Some(next)));
         let (events, commit_ms, wants_look) = Default::default();
         (Arc::new(Inbox { events, commit_ms, wants_look, former, next }), Handover(own))
     }
@@ -76,13 +81,16 @@ impl Follower {
 
     /// Waits for the end of the pipeline's last capture, and returns what that has handed over.
     pub fn take_over<T: Any>(&self) -> Option<T> {
-        let Handover(former) = lock(&self.inbox.former).take()?;
-        former.recv_timeout(HANDOVER).ok()?.downcast().ok().map(|left| *left)
+        let (Handover(former), (reply, answer)) = (lock(&self.inbox.former).take()?, sync_channel(1));
+        former.try_send(reply).ok()?;
+        answer.recv_timeout(HANDOVER).ok()?.downcast().ok().map(|left| *left)
     }
 
-    /// Call it once, as the capture ends.
+    /// Call it once, as the capture ends. `left` is dropped unless the next one soon takes it.
     pub fn hand_over(&self, left: impl Any + Send) {
-        _ = self.inbox.next.try_send(Box::new(left));
+        let Some(next) = lock(&self.inbox.next).take() else { return };
+        let keep = move || _ = next.recv_timeout(UNATTENDED_MAX).map(|reply| reply.try_send(Box::new(left)));
+        _ = std::thread::Builder::new().name("flott-handover".into()).spawn(keep);
     }
 
     /// Whether the pipeline has seen the catalog change since the last call.

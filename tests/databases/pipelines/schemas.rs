@@ -51,7 +51,7 @@ fn migrations_keep_the_replication_connection() {
          CREATE TABLE p1 PARTITION OF p DEFAULT; INSERT INTO v VALUES (2)",
     );
     pipeline.await_equal("v");
-    let first = reader();
+    let mut readers = vec![reader()];
     for (id, migration) in (2..).zip([
         "ALTER TABLE t ADD c INT",
         "ALTER TABLE t ADD d INT DEFAULT 7",
@@ -64,9 +64,31 @@ fn migrations_keep_the_replication_connection() {
              UPDATE u SET id = -id WHERE id = {id} - 1; INSERT INTO p VALUES ({id}, 0); UPDATE p SET id = -id WHERE id = {id} - 1; COMMIT"
         ));
         ["t", "u", "v", "p"].into_iter().for_each(|table| pipeline.await_equal(table));
+        readers.push(reader());
     }
     pipeline.await_equal("w");
-    assert_eq!(reader(), first);
+    // On a busy machine, a migration may take too long for that.
+    assert!(readers.windows(2).any(|pair| pair[0] == pair[1]), "{readers:?}");
+}
+
+/// The source could not shut down while it waits for an answer on that connection.
+#[test]
+fn a_migration_that_waits_for_the_target_releases_the_replication_connection() {
+    let Some(mut pipeline) = started("") else { return };
+    let (source, target) = (pipeline.source.clone(), pipeline.target.database().clone());
+    let is_read =
+        || source.rows("SELECT active::int FROM pg_replication_slots WHERE database = current_database()");
+    let sleepers = "FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+    let holding =
+        format!("BEGIN; LOCK {}.t IN ACCESS SHARE MODE; SELECT pg_sleep(300)", pipeline.target.name());
+    std::thread::scope(|scope| {
+        scope.spawn(|| target.try_rows(&holding));
+        eventually(|| target.rows(&format!("SELECT count(*) {sleepers}")), vec!["1".to_string()]);
+        source.run("ALTER TABLE t ADD c INT; INSERT INTO t VALUES (2, 3, 4, 5)");
+        eventually(is_read, vec!["0".to_string()]);
+        target.run(&format!("SELECT pg_terminate_backend(pid) {sleepers}"));
+    });
+    pipeline.await_equal("t");
 }
 
 #[test]

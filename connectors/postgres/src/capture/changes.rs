@@ -1,6 +1,6 @@
 //! Turns the messages of the log into rows: drops what a snapshot has, skips what was sent, and keeps the position.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use flott_cdc::{Batches, Event, Origin, RowChange};
 use flott_connector_base::columns::Builder;
@@ -16,7 +16,7 @@ use super::pgoutput::{Cell, Message, Old, Parser, Relation, Row};
 use super::progress::{Attribute, Captured, Fingerprint, Lsn, Position, Progress};
 use super::reselect::{Reselected, reselect};
 use super::slot::START_ANEW;
-use super::tape::Description;
+use super::tape::Tape;
 use super::unseen::await_ddl;
 use crate::client::{Connection, quote_name};
 
@@ -109,20 +109,15 @@ impl<'a> Changes<'a> {
         }
     }
 
-    pub fn inherit(&mut self, descriptions: &HashMap<u32, Description>) {
-        for (oid, Description { relation, .. }) in descriptions {
-            let (relation, layouts, weak_leaves) = (relation.clone(), Vec::new(), BTreeMap::new());
-            self.inherited.insert(*oid, Described { relation, layouts, weak_leaves });
+    pub fn inherit(&mut self, tape: &Tape) {
+        for relation in tape.relations().cloned() {
+            let (layouts, weak_leaves) = Default::default();
+            self.inherited.insert(relation.oid, Described { relation, layouts, weak_leaves });
         }
-        let tables = &self.catalog.tables;
-        for (oid, Description { relation, follows }) in descriptions {
-            let root = follows.filter(|root| tables.get(root).is_some_and(|table| table.is_partitioned));
-            if let Some(root) = root.and_then(|root| self.inherited.get_mut(&root))
-                && !tables.contains_key(oid)
-                && !relation.has_full_identity
-            {
-                root.weak_leaves.insert(*oid, relation.identity.clone());
-            }
+        for (root, leaf) in tape.weak_leaves(self.catalog) {
+            self.inherited
+                .entry(root)
+                .and_modify(|root| _ = root.weak_leaves.insert(leaf.oid, leaf.identity.clone()));
         }
     }
 

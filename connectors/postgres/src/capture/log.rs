@@ -86,7 +86,7 @@ pub fn read(
     }
     let (now, sent, is_temporary) = (Instant::now(), progress.position, slot.is_temporary);
     let mut changes = Changes::new(capture, catalog, control, progress, capture.batches().with_digests());
-    tape.iter().for_each(|tape| changes.inherit(tape.descriptions()));
+    tape.iter().for_each(|tape| changes.inherit(tape));
     let mut stream = Stream {
         capture,
         connection: Some(connection),

@@ -59,7 +59,10 @@ fn retry(session: &mut Session<'_>) -> Result<()> {
             Ok(()) => {}
             // The slot has ended with its connection.
             Err(error) if after.slot.is_some_and(|slot| slot.is_temporary) => return Err(error),
-            Err(error) => backoff.wait(error, capture.output.stop())?,
+            Err(error) => {
+                session.paused.take_if(|_| error.kind() == ErrorKind::Io);
+                backoff.wait(error, capture.output.stop())?;
+            }
         }
     }
 }
@@ -186,6 +189,7 @@ impl<'a> Session<'a> {
             capture.output.advance(move |progress| progress.tables.clone_from(&tables))?;
             return snapshot::read(self, &mut control, &catalog);
         }
+        self.paused.take_if(|paused| !paused.tape.fits(&catalog));
         let setup = self.inspect(&mut control, &catalog)?;
         let replication = self.prepare(&mut control, &catalog, &setup)?;
         self.advise(&mut control, &catalog)?;

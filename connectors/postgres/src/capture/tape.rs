@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 
+use super::catalog::Catalog;
 use super::pgoutput::{self, Message, Parser, Relation};
 use super::progress::Lsn;
 
@@ -32,10 +33,10 @@ struct Past {
 }
 
 /// The server describes a table once for each connection, and again after DDL.
-pub struct Description {
-    pub relation: Relation,
+struct Description {
+    relation: Relation,
     /// The table that was described right before. A partition follows its table.
-    pub follows: Option<u32>,
+    follows: Option<u32>,
 }
 
 impl Tape {
@@ -87,8 +88,25 @@ impl Tape {
     }
 
     /// Those that the tape no longer has, and the server will not repeat.
-    pub fn descriptions(&self) -> &HashMap<u32, Description> {
-        &self.past.descriptions
+    pub fn relations(&self) -> impl Iterator<Item = &Relation> {
+        self.past.descriptions.values().map(|one| &one.relation)
+    }
+
+    /// The partitions among them without a full identity, each after the oid of its table.
+    pub fn weak_leaves<'a>(&'a self, catalog: &'a Catalog) -> impl Iterator<Item = (u32, &'a Relation)> {
+        self.past.descriptions.values().filter_map(|Description { relation, follows }| {
+            let root =
+                follows.filter(|root| catalog.tables.get(root).is_some_and(|table| table.is_partitioned))?;
+            (!relation.has_full_identity && !catalog.tables.contains_key(&relation.oid))
+                .then_some((root, relation))
+        })
+    }
+
+    /// Whether those are still such partitions. Only a new stream would forget them.
+    pub fn fits(&self, catalog: &Catalog) -> bool {
+        self.weak_leaves(catalog).all(|(root, leaf)| {
+            catalog.tables[&root].partitions.iter().any(|one| one.oid == leaf.oid && one.identity != 'f')
+        })
     }
 
     /// `is_old` gets each message with its offset.
@@ -177,7 +195,7 @@ mod tests {
             tape.record(&one);
         }
         assert!(tape.rewind(Lsn(15)) && !tape.is_replaying());
-        assert_eq!([1, 2, 3].map(|oid| tape.descriptions()[&oid].follows), [None, Some(1), None]);
+        assert_eq!([1, 2, 3].map(|oid| tape.past.descriptions[&oid].follows), [None, Some(1), None]);
         assert!(!tape.rewind(Lsn(10)));
     }
 
@@ -197,7 +215,7 @@ mod tests {
                 prop_assert!(wanted.iter().map(|one| LENGTH_BYTES + one.len()).sum::<usize>() > BYTES_MAX / 2);
                 return Ok(());
             }
-            let names = tape.descriptions().iter().map(|(oid, one)| (*oid, one.relation.name.clone()));
+            let names = tape.relations().map(|one| (one.oid, one.name.clone()));
             let last = (1..).zip(&rows[..passed]).map(|(at, (oid, _))| (*oid, (10 * at).to_string()));
             prop_assert_eq!(HashMap::<_, _>::from_iter(names), HashMap::from_iter(last));
             prop_assert_eq!(&replayed(&mut tape), wanted);
