@@ -196,7 +196,7 @@ QUERIES = [
     ("hot changes: `NOT EXISTS` with a tie-breaker", "changes", PARTNER.format("(b.n > a.n OR b.n = a.n AND b.id > a.id)")),
     ("hot changes: `NOT EXISTS` within the last day", "changes", PARTNER.format(f"b.ts <= a.ts AND {DAY}")),
     ("hot changes: a subquery for the last earlier row", "changes", f"SELECT k, ({LAST}) AS n FROM t0 a"),
-    ("hot changes: a subquery that sums all earlier rows", "changes", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t0 a"),
+    ("hot changes: a sum of its own earlier rows", "changes", f"SELECT k, (SELECT SUM(n) {EARLIER}) AS total FROM t1 a"),
     ("hot changes: the next time by a join", "changes", f"SELECT a.id, MIN(b.ts) AS later FROM {PAIRS} AND b.ts > a.ts GROUP BY a.id"),
     ("hot changes: a maximum for each row", "changes", f"SELECT a.id, MAX(b.ts) AS last FROM {PAIRS} GROUP BY a.id"),
     (

@@ -5,7 +5,7 @@
 use crate::grammar::Grammar;
 use crate::harness::{BATCH, FOUR_TASKS, STREAMING, check_all};
 use crate::inequalities::SMALL_BUDGET;
-use crate::pairs::{JOINS, aggregate_of_a_join, check, plan, same_as_without_rules};
+use crate::pairs::{JOINS, aggregate_of_a_join, check, plan, rows, same_as_without_rules};
 use crate::random::seeds;
 
 /// Each row is replaced twice, and some leave. Most columns have NULLs.
@@ -70,6 +70,26 @@ fn a_left_join_pairs_only_the_changing_partners_that_lack_the_tested_value() {
     }
 }
 
+#[test]
+fn a_condition_that_can_fail_meets_no_row_without_a_partner() {
+    // Only `u` has the key 5.
+    let changing = "(SELECT id, MAX(k) AS k, MAX(x) AS x FROM u GROUP BY id)";
+    let conditions =
+        ["10 / (b.k - 5) > 1", "b.id > a.id AND 10 / (b.k - 5) > 1", "(b.x > a.x OR 10 / (b.k - 5) > 1)"];
+    let queries =
+        conditions.map(|on| query(QUESTIONS[5].replace("b.id IS", "b.x IS").as_str(), on, ("t", changing)));
+    check(&queries, "Join", &[&STREAMING]);
+}
+
+#[test]
+fn a_random_outer_value_is_drawn_once_for_all_branches() {
+    let query = format!(
+        "SELECT COUNT(*) = COUNT(DISTINCT id) FROM t a
+         WHERE RAND_INTEGER(2) IN (SELECT MOD(x, 2) FROM {GROUPED} b WHERE b.k = a.k OR b.s = a.s)"
+    );
+    assert_eq!(rows(&FOUR_TASKS, "", &query).unwrap(), rows(&BATCH, "", "SELECT TRUE").unwrap());
+}
+
 const NEAREST: [&str; 7] = [
     "SELECT id, (SELECT MAX(x) FROM $b b WHERE a.k = b.k AND ?) FROM $a a",
     "SELECT a.s, COUNT(DISTINCT a.id), MAX(b.x), MIN(b.k) FROM $a a LEFT JOIN $b b ON a.k = b.k AND ? GROUP BY a.s",
@@ -90,10 +110,10 @@ fn an_as_of_join_sorts_changing_rows_and_those_without_event_time() {
 }
 
 const RUNNING: [&str; 5] = [
-    "SELECT id, (SELECT SUM(m) FROM $b b WHERE a.k = b.k AND b.fine <= a.fine) FROM $a a",
+    "SELECT id, (SELECT SUM(m) FROM u b WHERE a.k = b.k AND b.fine <= a.fine) FROM u a",
     "SELECT id, x FROM u a WHERE (SELECT COUNT(*) FROM u b WHERE a.k = b.k AND b.x > a.x) < 3",
-    "SELECT a.s, COUNT(*), SUM(b.x), AVG(a.m) FROM $a a JOIN $b b ON a.k = b.k AND b.`day` < a.`day` GROUP BY a.s",
-    "SELECT a.id, COUNT(b.x), MAX(b.s) FROM $a a LEFT JOIN $b b ON a.k = b.k AND b.ts <= a.ts GROUP BY a.id",
+    "SELECT a.s, COUNT(*), SUM(b.x), AVG(a.m) FROM u a JOIN u b ON a.k = b.k AND b.`day` < a.`day` GROUP BY a.s",
+    "SELECT a.id, COUNT(b.x), MAX(b.s) FROM $a a LEFT JOIN u b ON a.k = b.k AND b.ts <= a.ts GROUP BY a.id",
     "SELECT COUNT(DISTINCT a.k), COUNT(DISTINCT b.k), MAX(a.id + b.k) FROM $a a LEFT JOIN $b b ON a.k = b.k AND b.x > a.x AND b.x <= a.k",
 ];
 

@@ -9,12 +9,14 @@ use flott_schema::Result;
 use flott_table::over::Offset;
 
 use super::outer::{Comparison, Lifted, Outer, equal, is_outer_only};
-use crate::exprs::{all_of, conjuncts, disjuncts, is_plain_key, is_safe, predicate};
+use crate::exprs::{all_of, disjuncts, is_plain_key, is_safe, predicate};
 use crate::logical::{Rel, ReuseId, has_parameter};
 use crate::rules::properties::may_differ;
 
 /// Each stores the outer rows.
 const BRANCHES_MAX: usize = 4;
+/// Each also repeats the partners' plan, so nesting would grow it exponentially.
+const COPIED_NODES_MAX: usize = 100;
 
 pub struct Branch {
     part: Lifted,
@@ -40,7 +42,10 @@ impl Outer<'_> {
     pub fn branches(&self, part: &Lifted) -> Option<Vec<Branch>> {
         let is_nested = self.values.iter().any(has_parameter)
             || [self.rows, &part.rel].iter().any(|rel| rel.has_expr(&has_parameter));
-        (self.settings.spares_changing_pairs() && part.rel.updates && !is_nested).then_some(())?;
+        let is_repeatable =
+            self.values.iter().all(Expr::is_deterministic) && part.rel.nodes() <= COPIED_NODES_MAX;
+        (self.settings.spares_changing_pairs() && part.rel.updates && is_repeatable && !is_nested)
+            .then_some(())?;
         let (mut rel, mut all) = (part.rel.clone(), Vec::new());
         if may_differ(&rel, &part.conditions) {
             rel = rel.reuse(ReuseId::default(), true);
@@ -62,6 +67,12 @@ impl Outer<'_> {
         Ok((left, answers))
     }
 
+    /// As [`restricted`](Self::restricted), unless a condition that can fail would then be tested for all rows.
+    pub fn safely_restricted(&self, part: Lifted, conditions: &[Expr]) -> Option<Lifted> {
+        let (local, _) = self.sorted([&part.conditions, conditions].concat());
+        local.iter().all(is_safe).then(|| self.restricted(part, conditions))
+    }
+
     /// Whether its distinct keys, or their extremes, tell which outer rows have a partner.
     fn is_decided(&self, part: &Lifted) -> Result<bool> {
         Ok(!part.conditions.iter().any(|one| self.is_residual(one)) || self.extremes(part, true)?.is_some())
@@ -81,11 +92,9 @@ impl Outer<'_> {
                 let mut others = part;
                 let is_or = |one: &Expr| self.is_residual(one) && disjuncts(one).len() > 1;
                 let any = others.conditions.remove(others.conditions.iter().position(is_or)?);
-                return disjuncts(&any).into_iter().try_for_each(|one| {
-                    // Those without parameters will be tested for all rows.
-                    conjuncts(&one).iter().all(|part| self.is_read_by(part) || is_safe(part)).then_some(())?;
-                    self.split(self.restricted(others.clone(), &[one]), all)
-                });
+                let mut each = disjuncts(&any).into_iter();
+                return each
+                    .try_for_each(|one| self.split(self.safely_restricted(others.clone(), &[one])?, all));
             }
         };
         all.extend(decided.into_iter().map(|part| Branch { part, guards: guards.clone() }));

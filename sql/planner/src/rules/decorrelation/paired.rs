@@ -83,7 +83,7 @@ pub fn lacking_join(join: &Rel, side: usize, column: usize, settings: &PlannerSe
         if may_lack && may_differ(&part.rel, own.iter().chain([&test("IS NULL")])) {
             part.rel = part.rel.reuse(ReuseId::default(), true);
         }
-        let part = outer.restricted(part, own);
+        let part = outer.safely_restricted(part, own)?;
         let known = outer.restricted(part.clone(), &Vec::from_iter(may_lack.then(|| test("IS NOT NULL"))));
         let (marked, answers) = outer.answers(outer.rows.clone(), outer.branches(&known)?).ok()?;
         let (rel, others) = if may_lack {

@@ -33,7 +33,7 @@ pub enum Probes {
 enum Reach {
     /// Those up to the next few rows.
     NextRows,
-    /// All later ones. That is cheap near the end of the order, as for a time. If each row is a probe too, its pairs cost no less.
+    /// All later ones. That is cheap near the end of the order, as for an event time. If each row is a probe too, its pairs cost no less.
     End,
 }
 
@@ -93,10 +93,9 @@ impl Outer<'_> {
         let is_cheap = match part.rel.role_of(inner) {
             Role::ProcessingTime => false,
             role if role.is_row_time() && !part.rel.updates => true,
-            _ if !self.settings.spares_changing_pairs() => false,
             _ => {
-                let is_time = matches!(inner.ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
-                reach == Reach::NextRows || is_time || self.has_all_rows_of(part, comparison)
+                self.settings.spares_changing_pairs()
+                    && (reach == Reach::NextRows || self.has_all_rows_of(part, comparison))
             }
         };
         let is_allowed = self.settings.accumulates_subqueries()
