@@ -104,8 +104,10 @@ const EARLIER: [&str; 3] = ["b.x <= a.x", "a.x > b.x", "b.x < a.x AND b.x >= a.x
 
 #[test]
 fn an_as_of_join_sorts_changing_rows_and_those_without_event_time() {
-    let queries =
-        NEAREST.iter().flat_map(|form| ["u", GROUPED].map(|right| query(form, EARLIER[0], ("t", right))));
+    let computed = "(SELECT id, MAX(k) AS k, MOD(SUM(x * x), 9) AS x, MAX(ts) AS ts FROM u GROUP BY id)";
+    let queries = NEAREST
+        .iter()
+        .flat_map(|form| ["u", GROUPED, computed].map(|right| query(form, EARLIER[0], ("t", right))));
     check(&Vec::from_iter(queries), "Over(", &[&STREAMING]);
 }
 

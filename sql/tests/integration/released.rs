@@ -52,6 +52,16 @@ fn parked_matches_and_a_left_join_without_pairs() {
     restores_and_rescales("crowds", &[]);
 }
 
+/// `former` is a checkpoint of the plan that made pairs. An edited statement must be planned as that of its checkpoint.
+#[test]
+fn joins_of_changing_tables() {
+    for checkpoint in ["checkpoint", "former"] {
+        for edit in ["EDIT=", "EDIT=AS edited"] {
+            restores_from("changing", checkpoint, &["--var", edit]);
+        }
+    }
+}
+
 /// A new job would be refused for its pattern `A B+ C?`.
 #[test]
 fn greedy_patterns_and_matches_that_wait_for_the_end() {

@@ -6,7 +6,7 @@
 use flott_expr::Expr;
 
 use crate::exprs::{ExprExt, columns, is_exact, is_safe};
-use crate::logical::{Apply, Dependent, JoinKey, Joining, Op, Rel, Test};
+use crate::logical::{Apply, Dependent, JoinKey, Joining, Op, Rel, Test, has_parameter};
 use crate::rules::properties::{join_below, may_multiply_after_joins};
 use crate::rules::rewrite::Rewrite;
 
@@ -46,7 +46,13 @@ fn is_harmless(apply: &Apply, subquery: &Rel) -> bool {
         },
         Dependent::Lateral { .. } => false,
     };
-    is_safe_itself && !subquery.has_subquery() && !subquery.has_expr(&|expr| !is_safe(expr))
+    is_safe_itself && !subquery.has_subquery() && is_safe_for_any_parameters(subquery)
+}
+
+/// The parts that read no parameter are computed anyway.
+fn is_safe_for_any_parameters(rel: &Rel) -> bool {
+    !rel.has_expr(&has_parameter)
+        || !rel.has_own_expr(&|expr| !is_safe(expr)) && rel.inputs.iter().all(is_safe_for_any_parameters)
 }
 
 /// `compared` are the columns with which the result is compared.

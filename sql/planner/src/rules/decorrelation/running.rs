@@ -12,7 +12,7 @@ use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
 use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate};
-use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, Unnest, narrowed};
+use crate::logical::{Aggregate, Analytic, Op, Order, Over, Rel, Role, Unnest, narrowed};
 use crate::settings::Revision;
 
 const WIDE: Type = Type::Decimal(38, 0);
@@ -108,6 +108,19 @@ impl Outer<'_> {
         is_allowed && are_plain && *name != "<>" && inner.ty == outer.ty
     }
 
+    /// Whether an expression over the part's columns is the compared value. The part may have computed a copy of that.
+    fn is_compared(&self, part: &Lifted, value: &Expr, comparison: &Comparison) -> bool {
+        let (mut both, mut rel) = ([self.local(part, value), comparison.inner.clone()], &part.rel);
+        while let Op::Calc { project, .. } = &rel.op
+            && both[0] != both[1]
+            && self.settings.spares_more_pairs()
+            && both.iter().all(|value| value.can_inline(project))
+        {
+            (both, rel) = (both.map(|value| value.inline(project)), &rel.inputs[0]);
+        }
+        both[0] == both[1] && both[0].is_deterministic()
+    }
+
     /// The comparison in the direction that `first` orders, and a limit on the distance, if there is one.
     fn prefix_within(
         &self,
@@ -184,7 +197,7 @@ impl Outer<'_> {
             let is_nearest = |call: &Aggregate| {
                 call.function == if is_ascending { Function::Max } else { Function::Min }
                     && call.filter.is_none()
-                    && call.argument.as_ref().is_some_and(|value| self.local(part, value) == found.inner)
+                    && call.argument.as_ref().is_some_and(|value| self.is_compared(part, value, found))
             };
             let reach = if calls.iter().all(is_nearest) { Reach::NextRows } else { Reach::End };
             // Otherwise a new row would change the results of all earlier rows, and not only those of the probes.
@@ -256,7 +269,7 @@ impl Outer<'_> {
             values.chain(far.iter().map(|far| far.inner.clone())).chain([Expr::boolean(true)]),
         );
         let is_plain = |value: &Expr| !self.is_read_by(value) && is_safe(value);
-        if self.local(part, &first.expr) != comparison.inner
+        if !self.is_compared(part, &first.expr, &comparison)
             || first.descending != comparison.name.starts_with('<')
             || !values.iter().all(is_plain)
         {
