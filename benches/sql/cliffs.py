@@ -143,6 +143,8 @@ class Finder:
         if growth <= 10 * GROWTH_MAX:
             return ""
         # Smaller tables show how the work grows, also where these take too long.
-        needed = self.work(query, self.rows, way) / self.work(query, self.rows // 10, way)
+        work = [self.work(query, self.rows // part, way) for part in (1, 10, 100)]
+        # The work seems to shrink if its rows were too many to count.
+        needed = work[0] / work[1] if work[0] >= work[1] else work[1] / work[2]
         is_needed = growth <= needed * GROWTH_MAX or shown and needed > 10 * GROWTH_MAX
         return "" if is_needed else f"{shown or f'the cost grows {growth:.0f} times'}, the work {needed:.0f} times"

@@ -71,6 +71,22 @@ fn a_left_join_pairs_only_the_changing_partners_that_lack_the_tested_value() {
 }
 
 #[test]
+fn a_count_that_is_compared_with_zero_asks_for_one_partner() {
+    let form =
+        "SELECT id FROM t a WHERE (SELECT COUNT(*) FROM $b b WHERE a.k = b.k AND b.x > a.x) ? AND a.id > 3";
+    for (tests, counts) in [
+        (&["= 0", "<> 0", "> 0", ">= 1", "< 1", "<= 0"][..], false),
+        (&["= 1", "> 1", ">= 0", "< 0", "<= 1"], true),
+    ] {
+        check_all("counts", tests, |test| {
+            let query = query(form, test, ("", if test.len() == 3 { GROUPED } else { "u" }));
+            assert_eq!(plan(&STREAMING, &query)?.contains("select=[COUNT(*)]"), counts, "{query}");
+            same_as_without_rules(&query, &[&STREAMING, &BATCH])
+        });
+    }
+}
+
+#[test]
 fn a_condition_that_can_fail_meets_no_row_without_a_partner() {
     // Only `u` has the key 5.
     let changing = "(SELECT id, MAX(k) AS k, MAX(x) AS x FROM u GROUP BY id)";

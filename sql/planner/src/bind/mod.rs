@@ -4,6 +4,7 @@ mod aggregates;
 mod binder;
 mod calls;
 mod changelog;
+mod counts;
 mod dead_letters;
 mod errors;
 mod event_time;

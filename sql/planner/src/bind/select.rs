@@ -165,12 +165,15 @@ impl Binder<'_> {
         let (rel, names, ttl_ms) = self.hinted_from(select)?;
         let mut stage = Stage::new(&rel, span);
         stage.keeps_ranks = !self.planner.settings.has(Feature::DependentJoins) || !self.enclosing.is_empty();
+        stage.replaces_counts = self.planner.settings.spares_more_pairs();
         let mut clause = Clause { outer, windows: select.named_window.clone(), ..Clause::new(self, &names) };
 
         let mut conditions = clause.conditions(select.selection.as_ref())?;
         refuse_row_numbers(&clause.deferred)?;
         let mut former = Correlation::take(&mut conditions);
         let rel = stage.apply(rel, take(&mut clause.deferred), &conditions)?;
+        // In later clauses, an item of the `SELECT` may show the count too.
+        stage.replaces_counts = false;
         stage.restart();
 
         let (mut rel, mut grouping) = clause.group_by(rel, group_by)?;

@@ -6,10 +6,11 @@ use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
 
+use super::counts::as_existence;
 use super::errors::error;
 use super::scope::{AGGREGATE, DEFERRED, Deferred, OUTER, set_number};
 use crate::exprs::{ExprExt, columns, conjuncts};
-use crate::logical::{Analytic, Dependent, Over, Rel};
+use crate::logical::{Analytic, Dependent, Over, Rel, Test};
 
 /// If a condition is just this column or its negation: the value that it wants.
 fn wanted_of(condition: &Expr, column: usize) -> Option<bool> {
@@ -42,12 +43,21 @@ pub struct Stage {
     pub span: Span,
     /// Whether `ROW_NUMBER()` over input that ends stays a Top-N: in the former planner, and in subqueries.
     pub keeps_ranks: bool,
+    /// Whether a count that is compared with zero becomes `EXISTS`.
+    pub replaces_counts: bool,
 }
 
 impl Stage {
     pub fn new(rel: &Rel, span: Span) -> Self {
         let input_names = rel.fields.iter().map(|field| field.name.clone()).collect();
-        Stage { input_names, keys: None, computed: Vec::new(), span, keeps_ranks: false }
+        Stage {
+            input_names,
+            keys: None,
+            computed: Vec::new(),
+            span,
+            keeps_ranks: false,
+            replaces_counts: false,
+        }
     }
 
     pub fn rewrite(&self, expr: &Expr, span: Span) -> Result<Expr> {
@@ -114,14 +124,18 @@ impl Stage {
                 rel = self.filter(rel, &waiting.extract_if(.., is_ready).collect::<Vec<_>>())?;
             }
             rel = match one {
-                Deferred::Subquery { rel: subquery, mut apply, span } => {
+                Deferred::Subquery { rel: mut subquery, mut apply, span } => {
                     apply.values =
                         apply.values.iter().map(|value| self.rewrite(value, span)).collect::<Result<_>>()?;
                     let reads = |at: &usize| columns([&waiting[*at]]).contains(&column);
-                    if may_filter
-                        && let Dependent::Mark(test) = &apply.kind
-                        && let [only] = (0..waiting.len()).filter(reads).collect::<Vec<_>>()[..]
+                    let readers = Vec::from_iter((0..waiting.len()).filter(reads).filter(|_| may_filter));
+                    if let (Dependent::Scalar, &[only], true) =
+                        (&apply.kind, &readers[..], self.replaces_counts)
+                        && let Some((rows, wanted)) = as_existence(&subquery, &waiting[only], column)
                     {
+                        (subquery, apply.kind) = (rows, Dependent::Filter(Test::Exists, wanted));
+                        waiting.remove(only);
+                    } else if let (Dependent::Mark(test), &[only]) = (&apply.kind, &readers[..]) {
                         if let Some(wanted) = wanted_of(&waiting[only], column) {
                             apply.kind = Dependent::Filter(test.clone(), wanted);
                             waiting.remove(only);
