@@ -202,7 +202,8 @@ QUERIES = [
     (
         "hot changes: a funnel within a day",
         "changes",
-        f"SELECT COUNT(DISTINCT a.k) AS came, COUNT(DISTINCT b.k) AS stayed FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND b.ts < a.ts AND {DAY}",
+        f"""SELECT COUNT(DISTINCT a.k) AS came, COUNT(DISTINCT b.k) AS stayed
+            FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND b.ts < a.ts AND {DAY}""",
     ),
     (
         "hot changes: distinct counts of two tables of children",

@@ -167,6 +167,25 @@ fn a_subquery_filters_an_input_before_its_rows_are_paired() {
 }
 
 #[test]
+fn a_sum_does_not_overflow_for_a_row_that_the_join_drops() {
+    // Only `u` has the key 5.
+    let query = "SELECT a.id, b.id FROM t a JOIN u b ON a.k = b.k
+        WHERE b.x <= (SELECT SUM(n) FROM (SELECT *, IF(k = 5, 2000000000, 1) AS n FROM u) c WHERE c.k = b.k AND c.id <= b.id)";
+    same_as_without_rules(query, &[&STREAMING]).unwrap();
+}
+
+#[test]
+fn a_filter_on_a_primary_key_leaves_its_join_as_it_is() {
+    let keyed = "CREATE TABLE p (k INT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector' = 'datagen');";
+    for filter in ["TRUE", "p.k > 0"] {
+        let query =
+            format!("EXPLAIN SELECT p.k, SUM(x) FROM p LEFT JOIN u ON u.k = p.k WHERE {filter} GROUP BY p.k");
+        let plan = rows(&STREAMING, keyed, &query).unwrap().concat();
+        assert_eq!(plan.matches("GroupAggregate").count(), 1, "{plan}");
+    }
+}
+
+#[test]
 fn a_retention_query_pairs_the_days_of_a_key() {
     let days = "(SELECT id, k, ts + x * INTERVAL '5' HOUR AS ts FROM @)";
     let form = "SELECT CAST(a.ts AS DATE), COUNT(DISTINCT a.id), COUNT(DISTINCT b.k)

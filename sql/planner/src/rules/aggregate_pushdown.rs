@@ -16,7 +16,8 @@ use flott_types::Type;
 
 use super::decorrelation::running_join;
 use super::properties::{
-    is_by_window, join_below, keeps_all, keys_of, may_multiply, may_multiply_after_joins, seem_decided,
+    is_by_window, join_below, keeps_all, keys_of, may_multiply, may_multiply_after_joins, may_update,
+    seem_decided,
 };
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, intern, is_exact, is_plain_key, is_safe, predicate, rejects_nulls};
@@ -71,6 +72,12 @@ enum Gain {
 impl Grouping<'_> {
     fn width(&self) -> usize {
         self.join.inputs[0].width()
+    }
+
+    /// Whether a stream gets the plans of later revisions.
+    fn spares_more(&self, settings: &PlannerSettings) -> bool {
+        let above = self.keys.iter().chain(self.parts.iter().flat_map(Aggregate::exprs));
+        settings.spares_changing_pairs() && may_update(self.join, above)
     }
 
     /// The part over one input alone, if it can be computed there.
@@ -157,11 +164,11 @@ impl Grouping<'_> {
             return None;
         }
         let joined_by = Joining::of(&self.join.inputs, self.on).keys;
-        let (joined_by, looks_deeper) = (keys_of(&joined_by, side), settings.spares_changing_pairs());
+        let (joined_by, looks_deeper) = (keys_of(&joined_by, side), self.spares_more(settings));
         let is_unique = keys.iter().all(|key| joined_by.contains(key))
             || looks_deeper && seem_decided(input, &[&joined_by[..], &keys].concat(), joined_by.len());
-        let multiplies = may_multiply(&self.join.inputs, self.on)
-            || looks_deeper && may_multiply_after_joins(&self.join.inputs, self.on);
+        let test = if looks_deeper { may_multiply_after_joins } else { may_multiply };
+        let multiplies = test(&self.join.inputs, self.on);
         if !input.is_batch {
             let pays = is_unique && !is_by_window(input, &keys) && multiplies;
             let mut rel = pays.then(|| match calls.is_empty() {
@@ -196,7 +203,7 @@ impl Grouping<'_> {
         for side in [1, 0] {
             if let (calls, keys) = self.needs(side)
                 && keys.is_empty()
-                && (self.rel.is_batch || settings.spares_changing_pairs() && !calls.is_empty())
+                && (self.rel.is_batch || self.spares_more(settings) && !calls.is_empty())
                 && let Some(join) = running_join(self.rel, self.join, side, &calls, settings)
             {
                 let rel = self.join.inputs[side].clone().group(Vec::new(), calls.clone());
@@ -211,7 +218,7 @@ impl Grouping<'_> {
                 !part.is_distinct && matches!(part.function, Function::Count | Function::Sum)
             };
             let takes_one =
-                settings.spares_changing_pairs() && (self.join.updates || self.parts.iter().all(is_sum));
+                self.spares_more(settings) && (self.join.updates || self.parts.iter().all(is_sum));
             (found.len() + usize::from(takes_one) > 1).then_some(())?;
             found.into_iter().for_each(|(side, (_, reduced))| chosen[side] = Some(reduced));
             return Some((chosen, None));

@@ -7,7 +7,7 @@ use flott_expr::Expr;
 use flott_table::aggregate::Function;
 
 use super::decorrelation::{any_join, nearest_join};
-use super::properties::{join_below, replace_join_below};
+use super::properties::{join_below, may_update, replace_join_below};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, is_exact, widened_column};
 use crate::logical::{Aggregate, Joining, Op, Order, Rel, of_one_side};
@@ -24,6 +24,7 @@ fn below_grouping(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let exprs = keys.iter_mut().chain(calls.iter_mut().flat_map(Aggregate::exprs_mut));
     let join = join_below(rel, &mut Vec::from_iter(exprs))?;
     let Op::Join { on, .. } = &join.op else { return None };
+    may_update(join, keys.iter().chain(calls.iter().flat_map(Aggregate::exprs))).then_some(())?;
     let (width, joined_by) = (join.inputs[0].width(), Joining::of(&join.inputs, on).keys);
     let with_one = |side: usize| {
         let own_keys = joined_by.iter().filter_map(|key| widened_column(&key.sides[side]));

@@ -3,7 +3,7 @@
 use flott_expr::Expr;
 
 use super::reads::of_inputs;
-use crate::exprs::{ExprExt, columns, is_exact, widened_column};
+use crate::exprs::{ExprExt, columns, is_exact, may_fail_in_passing, widened_column};
 use crate::logical::estimate::Basis;
 use crate::logical::{JoinKey, Joining, Op, Rel, of_one_side};
 use crate::settings::PlannerSettings;
@@ -64,16 +64,33 @@ pub fn keys_of(keys: &[JoinKey], side: usize) -> Vec<Expr> {
 }
 
 fn may_repeat(rel: &Rel, keys: &[Expr]) -> bool {
-    let Some((join, on, side, own)) = source_of(rel, keys) else { return !seems_unique(rel, keys) };
+    let Some((join, on, side, own)) = source_of(rel, keys) else { return !has_key(rel, keys) };
     let others = keys_of(&Joining::of(&join.inputs, on).keys, 1 - side);
     may_repeat(&join.inputs[side], &own) || may_repeat(&join.inputs[1 - side], &others)
+}
+
+/// As [`seems_unique`], which forgets a primary key below a filter on it. A new filter should not change a job's plan.
+fn has_key(rel: &Rel, keys: &[Expr]) -> bool {
+    let is_declared = match &rel.op {
+        Op::Scan(source) => {
+            let (key, own) =
+                (&source.info.primary_key, keys.iter().filter_map(|key| widened_column(key)?.as_column()));
+            !key.is_empty() && key.iter().all(|at| own.clone().any(|own| own == *at))
+        }
+        Op::Calc { project, .. } => {
+            let below = keys.iter().filter(|key| key.can_inline(project)).map(|key| key.inline(project));
+            has_key(&rel.inputs[0], &Vec::from_iter(below))
+        }
+        _ => false,
+    };
+    is_declared || seems_unique(rel, keys)
 }
 
 /// Whether rows that agree in the first `count` values seem to agree in all, as those of one table's row below joins.
 pub fn seem_decided(rel: &Rel, values: &[Expr], count: usize) -> bool {
     match source_of(rel, values) {
         Some((join, _, side, own)) => seem_decided(&join.inputs[side], &own, count),
-        None => seems_unique(rel, &values[..count]),
+        None => has_key(rel, &values[..count]),
     }
 }
 
@@ -126,6 +143,13 @@ pub fn may_differ<'a>(rel: &Rel, exprs: impl IntoIterator<Item = &'a Expr>) -> b
     }
     let read = columns(exprs);
     differs(rel, &Vec::from_iter((0..rel.width()).map(|at| read.binary_search(&at).is_ok())))
+}
+
+/// Whether a join's rows may begin to update. A division by zero in these expressions would then no longer fail at once.
+pub fn may_update<'a>(join: &'a Rel, above: impl IntoIterator<Item = &'a Expr>) -> bool {
+    join.is_batch
+        || join.updates
+        || !join.has_own_expr(&may_fail_in_passing) && !above.into_iter().any(may_fail_in_passing)
 }
 
 /// Whether the state of a stream's node never expires.

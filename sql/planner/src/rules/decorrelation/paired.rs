@@ -43,9 +43,8 @@ fn replaced(
     if side == 0 {
         columns.rotate_left(rows.width());
     }
-    let multiplies = may_multiply(&join.inputs, on)
-        || settings.spares_more_pairs() && may_multiply_after_joins(&join.inputs, on);
-    multiplies.then(|| rel.project(columns))
+    let multiplies = if settings.spares_more_pairs() { may_multiply_after_joins } else { may_multiply };
+    multiplies(&join.inputs, on).then(|| rel.project(columns))
 }
 
 /// The join with the aggregates of each row's partners, of which the first counts them. `reader` is the grouping.

@@ -4,10 +4,11 @@
 //! then paired. If the parameters are of `a`, the result becomes a key of the join.
 
 use flott_expr::Expr;
+use flott_table::aggregate::Function;
 
 use crate::exprs::{ExprExt, columns, is_exact, is_safe};
-use crate::logical::{Apply, Dependent, JoinKey, Joining, Op, Rel, Test, has_parameter};
-use crate::rules::properties::{join_below, may_multiply_after_joins};
+use crate::logical::{Aggregate, Apply, Dependent, JoinKey, Joining, Op, Rel, Test, has_parameter};
+use crate::rules::properties::{join_below, may_multiply_after_joins, may_update};
 use crate::rules::rewrite::Rewrite;
 
 pub const RULE: Rewrite = Rewrite::Nodes(|rel| _ = rewrite(rel));
@@ -51,8 +52,17 @@ fn is_harmless(apply: &Apply, subquery: &Rel) -> bool {
 
 /// The parts that read no parameter are computed anyway.
 fn is_safe_for_any_parameters(rel: &Rel) -> bool {
-    !rel.has_expr(&has_parameter)
-        || !rel.has_own_expr(&|expr| !is_safe(expr)) && rel.inputs.iter().all(is_safe_for_any_parameters)
+    let has_room = |call: &Aggregate| match call.function {
+        Function::Count | Function::Min | Function::Max => true,
+        Function::Avg => call.parts().is_some(),
+        _ => false,
+    };
+    let may_overflow = match &rel.op {
+        Op::Group { calls, .. } => !calls.iter().all(has_room),
+        op => matches!(op, Op::Over(_)),
+    };
+    let is_safe_itself = !may_overflow && !rel.has_own_expr(&|expr| !is_safe(expr));
+    !rel.has_expr(&has_parameter) || is_safe_itself && rel.inputs.iter().all(is_safe_for_any_parameters)
 }
 
 /// `compared` are the columns with which the result is compared.
@@ -63,7 +73,7 @@ fn pushed(rel: &Rel, mut compared: Vec<Expr>) -> Option<Rel> {
         join_below(rel, &mut Vec::from_iter(values.iter_mut().chain(&mut shown).chain(&mut compared)))?;
     let Op::Join { outer, on } = &join.op else { return None };
     let is_allowed = is_harmless(apply, subquery) && values.iter().all(is_safe) && join.ttl_ms == [None; 2];
-    (is_allowed && may_multiply_after_joins(&join.inputs, on)).then_some(())?;
+    (is_allowed && may_update(join, &shown) && may_multiply_after_joins(&join.inputs, on)).then_some(())?;
     let keys = if *outer == [false; 2] { Joining::of(&join.inputs, on).keys } else { Vec::new() };
     let over = |side: usize, exprs: &[Expr]| -> Option<Vec<Expr>> {
         exprs.iter().map(|expr| over_input(join, &keys, side, expr)).collect()
