@@ -111,18 +111,21 @@ fn each_type_of_key_is_looked_up() {
 fn keys_are_asked_for_in_batches() {
     let Some(redis) = redis::start("") else { return };
     redis.run("EVAL \"for n = 1, 2000 do redis.call('SET', n, n) redis.call('HSET', 'h' .. n, 'v', n) end\" 0\nCONFIG RESETSTAT");
+    // The batches of a source with a rate would depend on the clock.
+    let keys = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&keys, String::from_iter((1..=4000).map(|key| format!("{key}\n")))).unwrap();
     let stdout = run_sql(&format!(
-        "{} {} CREATE TABLE s (k INT, t AS PROCTIME())
-           WITH ('connector' = 'datagen', 'fields.k.kind' = 'sequence', 'fields.k.start' = '1', 'fields.k.end' = '4000');
+        "{} {} CREATE TABLE s (k INT, t AS PROCTIME()) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv');
          CREATE TABLE shown (a INT, b INT) WITH ('connector' = 'print');
          INSERT INTO shown SELECT SUM(a.v), SUM(b.v) FROM s LEFT JOIN a FOR SYSTEM_TIME AS OF s.t ON a.k = s.k
            LEFT JOIN b FOR SYSTEM_TIME AS OF s.t ON b.k = s.k HAVING COUNT(*) = 4000",
         table(&redis, "a (k INT, v INT)", "'command' = 'get'"),
         table(&redis, "b (k INT, v INT)", "'command' = 'hgetall', 'key.prefix' = 'h'"),
+        keys.path().display(),
     ))
     .succeeded();
     assert!(stdout.contains("[2001000, 2001000]"), "{stdout}");
     let stats = redis.ask("INFO stats");
     let reads = stats.iter().find_map(|line| line.strip_prefix("total_reads_processed:")).unwrap();
-    assert!(reads.parse::<u32>().unwrap() < 1500, "8,000 keys took {reads} reads");
+    assert!(reads.parse::<u32>().unwrap() < 400, "8,000 keys took {reads} reads");
 }
