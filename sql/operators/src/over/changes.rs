@@ -8,6 +8,7 @@
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::mem::take;
+use std::ops::Range;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::OperatorContext;
@@ -15,21 +16,24 @@ use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::Result;
 
 use super::buffer::Rows;
+use super::directory::Directory;
 use super::entry::{Entries, parts, put_part, take_part};
 use super::keyed::{Header, Keyed};
 use super::partition::Partition;
 use super::rounds::Rounds;
 use super::spec::Over;
 use super::store::{Store, UNPAGED};
-use crate::row::token::{put_int, take_int};
 use crate::row::{BATCH_ROWS, Output, is_added};
-use crate::state::{Budget, Keys, RowsByKey, Ttl};
+use crate::state::{Budget, KeyList, Keys, RowsByKey, Ttl};
 use crate::stateful::Stateful;
 
 /// A page's rows also take as much as its state and as the directory, which pays for copying those.
 const PAGE_BYTES: usize = if cfg!(test) { 48 } else { 1024 };
 /// A page is also full when its results take so many times the room of its rows.
 const RESULTS_FACTOR: usize = 16;
+
+/// The values of so many keys are in memory together.
+const PIECE_KEYS: u32 = if cfg!(test) { 3 } else { BATCH_ROWS as u32 };
 
 /// The share of the operator's budget that input may take while it waits for its round.
 const HELD_SHARE: usize = 4;
@@ -49,43 +53,6 @@ enum RowChange {
 fn compare(retracts: bool, mut one: &[u8], mut other: &[u8]) -> Ordering {
     let order = take_part(&mut one).cmp(take_part(&mut other));
     if retracts { order.then_with(|| one.cmp(other)) } else { order }
-}
-
-/// The pages of a key.
-#[derive(Default)]
-struct Directory {
-    rows: i64,
-    /// The id of each, and where in `firsts` the entry is from which on rows belong to it.
-    pages: Vec<(i64, usize)>,
-    firsts: Vec<u8>,
-}
-
-impl Directory {
-    fn load(&mut self, mut body: &[u8]) {
-        self.pages.clear();
-        body.clone_into(&mut self.firsts);
-        self.rows = if body.is_empty() { 0 } else { take_int(&mut body) };
-        while !body.is_empty() {
-            self.pages.push((take_int(&mut body), self.firsts.len() - body.len()));
-            take_part(&mut body);
-        }
-    }
-
-    fn first(&self, (_, at): (i64, usize)) -> &[u8] {
-        take_part(&mut &self.firsts[at..])
-    }
-
-    fn save(&self, to: &mut Vec<u8>) {
-        put_int(self.rows, to);
-        for page in &self.pages {
-            put_int(page.0, to);
-            put_part(self.first(*page), to);
-        }
-    }
-
-    fn discard(&self, store: &mut Store) -> Result<()> {
-        self.pages.iter().try_for_each(|(id, _)| store.page(*id, 0).map(Vec::clear))
-    }
 }
 
 /// A queue of emitted rows, as parts.
@@ -124,7 +91,12 @@ pub struct Revising {
     /// The entries of the round. The time of each is 1 or -1.
     batch: Rows,
     by_key: RowsByKey,
-    slots: std::ops::Range<u32>,
+    /// The keys of the round that remain, by their positions in `by_key`.
+    remaining: Range<u32>,
+    /// Those that the table has fetched, whose slots count from the start.
+    piece: Range<u32>,
+    /// The keys of a round that has several pieces.
+    listed: KeyList,
     /// The key being worked on, with its sorted changes that remain.
     key: Option<(u32, Header)>,
     changes: VecDeque<u32>,
@@ -142,20 +114,24 @@ pub struct Revising {
 impl Revising {
     pub fn open(ctx: &OperatorContext, spec: &Over, ttl: Ttl) -> Result<Self> {
         let budget = Budget::default();
+        let (keyed, store) = (Keyed::open(ctx, spec, ttl, &budget)?, Store::open(ctx, &budget, UNPAGED)?);
+        let directory = Directory::open(ctx, &budget, &store)?;
         Ok(Revising {
             ctx: ctx.clone(),
             spec: spec.clone(),
-            keyed: Keyed::open(ctx, spec, ttl, &budget)?,
-            partition: Partition::new(spec, Store::open(ctx, &budget, UNPAGED)?)?,
+            keyed,
+            partition: Partition::new(spec, store)?,
             is_beyond: false,
             output: Output::new(&spec.output),
             rounds: Rounds::default(),
             batch: Rows::default(),
             by_key: RowsByKey::new(&[], 0),
-            slots: 0..0,
+            remaining: 0..0,
+            piece: 0..0,
+            listed: KeyList::default(),
             key: None,
             changes: VecDeque::new(),
-            directory: Directory::default(),
+            directory,
             next: None,
             row_changes: VecDeque::new(),
             emitted: Default::default(),
@@ -164,7 +140,20 @@ impl Revising {
         })
     }
 
-    fn start_key(&mut self, slot: u32) -> Result<()> {
+    /// Fetches the keys of the round from this one on.
+    fn fetch_piece(&mut self, first: u32) -> Result<()> {
+        let table = &mut self.keyed.table;
+        self.piece = first..self.remaining.end.min(first + PIECE_KEYS);
+        table.begin()?;
+        table.touch_all(&self.listed.part(self.piece.clone()));
+        table.fetch()
+    }
+
+    fn start_key(&mut self, key: u32) -> Result<()> {
+        if !self.piece.contains(&key) {
+            self.fetch_piece(key)?;
+        }
+        let slot = key - self.piece.start;
         let (header, body) = self.keyed.read(slot)?;
         self.partition.store.group = self.keyed.table.get(slot).0;
         self.directory.load(body);
@@ -172,12 +161,8 @@ impl Revising {
             self.directory.discard(&mut self.partition.store)?;
             self.directory.load(&[]);
         }
-        if self.directory.pages.is_empty() {
-            self.directory.pages.push((self.partition.store.new_id(), self.directory.firsts.len()));
-            put_part(&[], &mut self.directory.firsts);
-        }
         let entry = |row: &u32| self.batch.items[*row as usize].split(&self.batch.bytes).1;
-        self.changes.extend(self.by_key.of(slot));
+        self.changes.extend(self.by_key.of(key));
         self.changes
             .make_contiguous()
             .sort_by(|one, other| compare(self.spec.retracts, entry(one), entry(other)));
@@ -188,6 +173,8 @@ impl Revising {
     fn end_key(&mut self, slot: u32, header: Header) -> Result<()> {
         self.key = None;
         if self.directory.rows > 0 {
+            self.directory.settle(&mut self.partition.store)?;
+            let header = header.with_inline_page(self.directory.is_inline());
             return self.keyed.write(slot, header, self.ctx.task.now_ms(), |to| self.directory.save(to));
         }
         self.keyed.table.value_mut(slot).clear();
@@ -201,7 +188,7 @@ impl Revising {
         self.partition.rows().for_each(|row| put_part(row, results));
         self.partition.forget_rows();
         self.emitted[1].extend(results);
-        let page = self.partition.store.page(self.directory.pages[at].0, 0)?;
+        let page = self.directory.page(at, &mut self.partition.store)?;
         page.clear();
         page.reserve_exact(state.len() + rows.len() + results.len() + 15);
         [&*state, rows, results].into_iter().for_each(|part| put_part(part, page));
@@ -216,18 +203,17 @@ impl Revising {
 
     /// Evaluates a row. If the page is full, the row starts another.
     fn add(&mut self, entry: &[u8], may_cut: bool, at: &mut usize) -> Result<()> {
-        let full = PAGE_BYTES.max(self.new[0].len()).max(self.directory.firsts.len());
+        let full = PAGE_BYTES.max(self.new[0].len()).max(self.directory.bytes());
         let is_dropped = |this: &Self| this.is_beyond && !this.spec.retracts;
         let filled = self.new[1].len().max(self.partition.emitted.len() / RESULTS_FACTOR);
         if may_cut && filled >= full && !is_dropped(self) {
             self.write_page(*at)?;
             self.save_state();
             *at += 1;
-            self.directory.pages.insert(*at, (self.partition.store.new_id(), self.directory.firsts.len()));
             let rest = &mut &*entry;
             take_part(rest);
             let len = if self.spec.retracts { entry.len() } else { entry.len() - rest.len() };
-            put_part(&entry[..len], &mut self.directory.firsts);
+            self.directory.insert(*at, self.partition.store.new_id(), &entry[..len]);
         }
         self.rounds.evaluated += 1;
         if !self.is_beyond {
@@ -244,13 +230,14 @@ impl Revising {
 
     /// Merges the rows of a page with their changes. Returns the last of the pages that it has become.
     fn merge(&mut self, mut at: usize, mut rows: &[u8], batch: &Rows) -> Result<usize> {
-        let (retracts, limit) = (self.spec.retracts, self.directory.pages.get(at + 1).copied());
+        let (retracts, is_last) = (self.spec.retracts, at + 1 == self.directory.len());
         let entry_of = |row: u32| batch.items[row as usize].split(&batch.bytes).1;
         let mut previous: &[u8] = &[];
         loop {
-            let change = self.changes.front().map(|row| entry_of(*row)).filter(|change| {
-                limit.is_none_or(|limit| compare(retracts, change, self.directory.first(limit)).is_lt())
-            });
+            let change =
+                self.changes.front().map(|row| entry_of(*row)).filter(|change| {
+                    is_last || compare(retracts, change, self.directory.first(at + 1)).is_lt()
+                });
             let row = parts(rows).next();
             let (entry, mut old) = match (row, change) {
                 (None, None) => return Ok(at),
@@ -278,7 +265,7 @@ impl Revising {
             }));
             for _ in 0..new {
                 // A row in the middle cuts off a short page, unless much follows it.
-                let is_worth = rows.len() >= PAGE_BYTES / 2 || rows.is_empty() && limit.is_none();
+                let is_worth = rows.len() >= PAGE_BYTES / 2 || rows.is_empty() && is_last;
                 let may_cut = (is_worth || self.changes.len() > 16) && !(retracts && entry == previous);
                 self.add(entry, may_cut, &mut at)?;
                 previous = entry;
@@ -313,10 +300,9 @@ impl Revising {
         let (batch, mut old, directory) = (take(&mut self.batch), take(&mut self.old), &self.directory);
         let at = self.next.unwrap_or_else(|| {
             let change = batch.items[self.changes[0] as usize].split(&batch.bytes).1;
-            let is_before = |page: &_| compare(self.spec.retracts, directory.first(*page), change).is_le();
-            directory.pages[1..].partition_point(is_before)
+            directory.find(|first| compare(self.spec.retracts, first, change).is_le())
         });
-        self.partition.store.read(directory.pages[at].0, 0)?.clone_into(&mut old);
+        directory.read(at, &mut self.partition.store)?.clone_into(&mut old);
         let mut all = parts(&old);
         let [state, rows, results] = [(); 3].map(|()| all.next().unwrap_or_default());
         if self.next.is_none() {
@@ -327,7 +313,7 @@ impl Revising {
         }
         self.emitted[0].extend(results);
         let mut at = self.merge(at, rows, &batch)?;
-        let is_last = at + 1 == self.directory.pages.len();
+        let is_last = at + 1 == self.directory.len();
         if is_last {
             self.partition.advance(true)?;
         }
@@ -336,12 +322,12 @@ impl Revising {
             self.write_page(at)?;
             at += 1;
         } else {
-            self.partition.store.page(self.directory.pages.remove(at).0, 0)?.clear();
+            self.directory.remove(at, &mut self.partition.store)?;
         }
         self.next = None;
         if !is_last {
             self.save_state();
-            let following = self.partition.store.read(self.directory.pages[at].0, 0)?;
+            let following = self.directory.read(at, &mut self.partition.store)?;
             self.next = (parts(following).next() != Some(&self.new[0])).then_some(at);
         }
         self.pair(slot, self.next.is_none(), out)?;
@@ -352,7 +338,7 @@ impl Revising {
     }
 
     fn is_in_round(&self) -> bool {
-        self.key.is_some() || !self.slots.is_empty()
+        self.key.is_some() || !self.remaining.is_empty()
     }
 
     fn begin_round(&mut self) -> Result<()> {
@@ -370,9 +356,18 @@ impl Revising {
                 });
             }
         }
-        self.slots = self.keyed.table.slots();
-        self.by_key = RowsByKey::new(&slots, self.slots.len());
-        self.keyed.table.fetch()
+        let table = &mut self.keyed.table;
+        (self.remaining, self.listed) = (table.slots(), KeyList::default());
+        self.by_key = RowsByKey::new(&slots, self.remaining.len());
+        if self.remaining.end <= PIECE_KEYS {
+            self.piece = table.slots();
+            return table.fetch();
+        }
+        for (group, key, _) in table.slots().map(|slot| table.get(slot)) {
+            self.listed.push(group, |to| to.extend_from_slice(key));
+        }
+        self.piece = 0..0;
+        Ok(())
     }
 }
 
@@ -416,8 +411,8 @@ impl Stateful for Revising {
                     self.end_key(slot, header)?
                 }
                 Some((slot, _)) => work += self.revise(slot, out)?,
-                None => match self.slots.next() {
-                    Some(slot) => self.start_key(slot)?,
+                None => match self.remaining.next() {
+                    Some(key) => self.start_key(key)?,
                     None => break,
                 },
             }
@@ -437,6 +432,7 @@ impl Stateful for Revising {
 
     fn freeze(&mut self) -> Result<()> {
         self.keyed.freeze()?;
+        self.directory.freeze()?;
         self.partition.store.freeze()
     }
 }

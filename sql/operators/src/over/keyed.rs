@@ -9,6 +9,8 @@ use crate::row::token::{put_int, take_int};
 use crate::state::{Budget, KeyList, RecordTable, TimeLog, Ttl};
 
 const VERSION: u8 = 1;
+/// Of a value that includes a page. Versions that would misread it refuse it.
+const VERSION_WITH_PAGE: u8 = 2;
 /// Timers are rounded up to at least so much, so that many share a chunk of the log.
 const TIMER_STEP_MS_MIN: i64 = 1000;
 /// The values of a page of timers are in memory together.
@@ -22,6 +24,13 @@ pub struct Header {
     /// The processing time of that row, if the key expires by that.
     touched_ms: i64,
     has_timer: bool,
+    version: u8,
+}
+
+impl Header {
+    pub fn with_inline_page(self, has_page: bool) -> Self {
+        Header { version: if has_page { VERSION_WITH_PAGE } else { VERSION }, ..self }
+    }
 }
 
 pub struct Timers(TimeLog);
@@ -96,11 +105,11 @@ impl Keyed {
     pub fn read(&self, slot: u32) -> Result<(Header, &[u8])> {
         self.table.look_ahead(slot);
         match self.table.get(slot).2 {
-            [] => Ok((Header { last_ms: i64::MIN, touched_ms: 0, has_timer: false }, &[])),
-            [VERSION, has_timer, rest @ ..] => {
+            [] => Ok((Header { last_ms: i64::MIN, touched_ms: 0, has_timer: false, version: VERSION }, &[])),
+            [version @ (VERSION | VERSION_WITH_PAGE), has_timer, rest @ ..] => {
                 let from = &mut &*rest;
                 let (last_ms, touched_ms) = (take_int(from), take_int(from));
-                Ok((Header { last_ms, touched_ms, has_timer: *has_timer != 0 }, from))
+                Ok((Header { last_ms, touched_ms, has_timer: *has_timer != 0, version: *version }, from))
             }
             _ => {
                 Err(Error::bad_input("the state of OVER is from a newer version")
@@ -137,7 +146,7 @@ impl Keyed {
         }
         let value = self.table.value_mut(slot);
         value.clear();
-        value.extend_from_slice(&[VERSION, header.has_timer.into()]);
+        value.extend_from_slice(&[header.version, header.has_timer.into()]);
         put_int(header.last_ms, value);
         put_int(header.touched_ms, value);
         body(value);

@@ -38,6 +38,11 @@ impl Store {
         })
     }
 
+    /// Whether it has never had a page.
+    pub fn is_new(&self) -> bool {
+        self.last_id == [0]
+    }
+
     /// Never zero.
     pub fn new_id(&mut self) -> i64 {
         self.last_id[0] += 1;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use flott_dataflow::codec::encode_value;
 use flott_dataflow::context::{OperatorContext, TaskContext};
 use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_dataflow::stage::Flow;
@@ -231,6 +232,9 @@ fn results_follow_changes_anywhere() {
         let slack = [1, 8, 200][random.below(3)];
         let all = random_rows(random, slack, true);
         let mut driven = Driven::new(spec.clone(), BACKENDS[seed as usize % 3], Ttl::default());
+        if seed % 5 == 0 {
+            restore_paged(&mut driven, "");
+        }
         let (mut table, mut live) = (Table::default(), Vec::<Row>::new());
         for batch in all[..100].chunks(4 + random.below(25)) {
             let mut changes = Vec::new();
@@ -394,19 +398,85 @@ fn both_frozen_layouts_of_distinct_values_go_on() {
     assert_eq!(one, other);
 }
 
+fn frozen_spec(pace: Pace) -> Over {
+    let value = |pick| Analytic::Value { pick, column: 3, filter: None, skips_nulls: true };
+    let mut functions = vec![call(Function::Sum, true), call(Function::Min, false)];
+    functions.extend([value(Pick::Nth(1)), value(Pick::Last)]);
+    let mut spec = one_frame(pace, Unit::Integers, Some(-20), functions);
+    spec.frames.push(Frame { extent: Extent::RUNNING, functions: vec![Analytic::Rank { is_dense: false }] });
+    spec.output.push(Type::BigInt);
+    spec
+}
+
+fn frozen_rows() -> Vec<Row> {
+    Vec::from_iter((1..10).map(|id| [1, id, id, id * 100].map(Some)))
+}
+
+/// Goes on from a snapshot of a version without inline pages, which has these rows.
+fn restore_paged(driven: &mut Driven, lines: &str) {
+    let bytes = |hex: &str| {
+        Vec::from_iter((0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()))
+    };
+    let mut snapshot = driven.snapshot();
+    let operator = snapshot.operators.values_mut().find(|one| one.tables.contains_key("pages")).unwrap();
+    operator.tables.remove("inline-pages").unwrap();
+    operator.lists.remove("inline-pages.used").unwrap();
+    operator.lists.retain(|name, _| !name.ends_with(".ceiling"));
+    let last_id = &mut operator.lists.get_mut("pages.last").unwrap().items[0];
+    last_id.clear();
+    encode_value(&[2_i64][..], last_id).unwrap();
+    for line in lines.lines() {
+        let [name, key, value] = Vec::from_iter(line.split(' '))[..] else { panic!("{line}") };
+        let key = bytes(key);
+        let group = u16::from_be_bytes(*key.last_chunk().unwrap());
+        operator.tables.get_mut(name).unwrap().rows.insert((group, key), bytes(value));
+    }
+    driven.restore_from(snapshot);
+}
+
+#[test]
+fn state_without_inline_pages_goes_on_in_its_layout() {
+    let (spec, mut rows) = (frozen_spec(Pace::Changes), frozen_rows());
+    let (mut driven, mut table) =
+        (Driven::new(spec.clone(), BACKENDS[0], Ttl([9000; 2])), expected(&spec, &rows));
+    restore_paged(&mut driven, include_str!("frozen-paged.txt"));
+    rows.extend([[1, 0, 0, 5], [2, 0, 0, 5]].map(|row| row.map(Some)));
+    table.apply(&driven.push(0, &inserts(&rows[9..])));
+    assert_eq!(table, expected(&spec, &rows));
+    driven.restore();
+    let snapshot = driven.snapshot();
+    let keys = snapshot.operators.values().find_map(|operator| operator.tables.get("keys")).unwrap();
+    assert!(keys.rows.values().map(|value| value[0]).eq([1, 1]) && !driven.has_table("inline-pages"));
+}
+
+#[test]
+fn a_small_key_of_changes_is_one_row() {
+    let spec = Over {
+        retracts: true,
+        ..one_frame(Pace::Changes, Unit::Rows, None, vec![call(Function::Sum, false)])
+    };
+    let mut driven = Driven::new(spec, BACKENDS[1], Ttl::default());
+    let changes = |kind: &str| Vec::from_iter((1..50).map(|id| format!("{kind} 1 {id} {id} 1")));
+    let mut pages = |changes: &[String]| {
+        driven.push(0, changes);
+        driven.restore();
+        driven.snapshot().row_count("pages")
+    };
+    assert_eq!(pages(&["+I 1 0 0 1".into(), "+I 2 0 0 1".into()]), 0);
+    assert!(pages(&changes("+I")) > 5);
+    assert_eq!(pages(&[vec!["-D 1 0 0 1".into()], changes("-D")[..48].into()].concat()), 0);
+    assert!(driven.has_table("inline-pages"), "earlier versions must refuse the snapshot");
+}
+
 #[test]
 fn the_layout_is_frozen() {
     let mut lines = String::new();
     for pace in [Pace::EventTime, Pace::Changes, Pace::AtEnd] {
-        let value = |pick| Analytic::Value { pick, column: 3, filter: None, skips_nulls: true };
-        let mut functions = vec![call(Function::Sum, true), call(Function::Min, false)];
-        functions.extend([value(Pick::Nth(1)), value(Pick::Last)]);
-        let mut spec = one_frame(pace, Unit::Integers, Some(-20), functions);
-        spec.frames
-            .push(Frame { extent: Extent::RUNNING, functions: vec![Analytic::Rank { is_dense: false }] });
-        spec.output.push(Type::BigInt);
-        let mut driven = Driven::new(spec, BACKENDS[0], Ttl([9000; 2]));
-        driven.push(0, &Vec::from_iter((1..10).map(|id| format!("+I 1 {id} {id} {}", id * 100))));
+        let mut driven = Driven::new(frozen_spec(pace), BACKENDS[0], Ttl([9000; 2]));
+        driven.push(0, &inserts(&frozen_rows()));
+        if pace == Pace::Changes {
+            driven.push(0, &["+I 2 1 1 1"]);
+        }
         driven.signal(Signal::Watermark(7));
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         for (name, table) in driven.snapshot().operators.into_values().flat_map(|operator| operator.tables) {

@@ -164,7 +164,11 @@ impl Driven {
     }
 
     pub fn restore(&mut self) {
-        let (snapshot, now_ms) = (self.snapshot(), self.rig.ctx.now_ms());
-        *self = Self::start(self.spec.clone(), self.kind, self.ttl, Some(snapshot), now_ms);
+        let snapshot = self.snapshot();
+        self.restore_from(snapshot);
+    }
+
+    pub fn restore_from(&mut self, snapshot: MemorySnapshot) {
+        *self = Self::start(self.spec.clone(), self.kind, self.ttl, Some(snapshot), self.rig.ctx.now_ms());
     }
 }

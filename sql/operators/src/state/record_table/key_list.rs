@@ -1,5 +1,7 @@
 //! Encoded keys that are looked up together.
 
+use std::ops::Range;
+
 use crate::row::{Encoded, Encoder};
 
 #[derive(Default)]
@@ -25,6 +27,17 @@ impl KeyList {
         places.push(start..bytes.len());
         self.groups.push(group);
         places.len() as u32 - 1
+    }
+
+    /// The keys at some positions.
+    pub fn part(&self, positions: Range<u32>) -> Self {
+        let mut part = KeyList::default();
+        for at in positions.map(|at| at as usize) {
+            part.push(self.groups[at], |to| {
+                to.extend_from_slice(&self.keys.bytes[self.keys.places[at].clone()])
+            });
+        }
+        part
     }
 
     #[inline]
