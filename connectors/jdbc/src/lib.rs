@@ -20,6 +20,8 @@ pub use driver::other_spelling;
 pub use driver::{
     Connection, Constraints, Driver, EachRow, Field, Misfit, Relation, Row, Server, ServerColumn, Values,
 };
+#[doc(hidden)]
+pub use read::narrowing::Narrowing;
 pub use url::Url;
 #[doc(hidden)]
 pub use write::mirror;

@@ -137,6 +137,61 @@ fn lookups_match_by_position_and_skip_keys_that_cannot_exist() {
 }
 
 #[test]
+fn a_lookup_by_a_key_with_fewer_digits_finds_what_a_scan_joins() {
+    let servers = [
+        (database::postgres(), "timestamp(6)", "timestamptz(6)", "numeric"),
+        (database::mysql(), "datetime(6)", "timestamp(6) NULL", "decimal(60, 30)"),
+        (database::mariadb(), "datetime(6)", "timestamp(6) NULL", "decimal(20, 6)"),
+    ];
+    for (db, local, instant, number) in servers {
+        let Some(db) = db else { continue };
+        let times = ["00:00:00", "00:00:00.000999", "00:00:00.001", "00:00:00.999999", "23:59:59.999999"];
+        let numbers = ["1.005", "1.014999", "1.015", "-1.005", "-1.01"];
+        let row = |(time, number)| format!("('2026-03-01 {time}', '2026-03-01 {time}', '{time}', {number})");
+        db.run(&format!(
+            "CREATE TABLE d (at_local {local}, at_instant {instant}, at_time time(6), n {number}); INSERT INTO d VALUES {}",
+            Vec::from_iter(times.into_iter().zip(numbers).map(row)).join(", ")
+        ));
+        let cases = [
+            ("at_local TIMESTAMP(3)", 7),
+            ("at_local TIMESTAMP(0)", 17),
+            ("at_local TIMESTAMP(6)", 5),
+            ("at_local DATE", 25),
+            ("at_instant TIMESTAMP_LTZ(3)", 7),
+            ("at_instant TIMESTAMP(0)", 17),
+            ("at_time TIME(3)", 7),
+            ("at_time TIME(0)", 17),
+            ("n DECIMAL(10, 2)", 9),
+        ];
+        let (mut tables, mut counts) = (String::new(), Vec::new());
+        for (at, (column, _)) in cases.iter().enumerate() {
+            let name = column.split(' ').next().unwrap();
+            tables += &format!("CREATE TABLE d{at} ({column}, now AS PROCTIME()) WITH ({});", db.jdbc("d"));
+            counts.push(format!(
+                "SELECT {at}, COUNT(*) FROM d{at} a JOIN d{at} FOR SYSTEM_TIME AS OF a.now b ON a.{name} = b.{name}"
+            ));
+        }
+        tables += "SET 'execution.runtime-mode' = 'batch'";
+        let wanted =
+            Vec::from_iter(cases.iter().enumerate().map(|(at, (_, pairs))| format!("{at}, {pairs}")));
+        assert_eq!(
+            printed(&tables, "at_case INT, pairs BIGINT", &counts.join(" UNION ALL ")),
+            wanted,
+            "{local} {number}"
+        );
+        if instant.starts_with("timestamptz") {
+            let query =
+                "SELECT 1 FROM d a JOIN d FOR SYSTEM_TIME AS OF a.now b ON a.at_instant = b.at_instant";
+            let script = format!(
+                "CREATE TABLE d (at_instant DATE, now AS PROCTIME()) WITH ({}); {query}",
+                db.jdbc("d")
+            );
+            refused(&script, &["cannot find rows by 'at_instant' as DATE"]);
+        }
+    }
+}
+
+#[test]
 fn awkward_names_stay_names() {
     let Some(db) = database::postgres() else { return };
     db.run(

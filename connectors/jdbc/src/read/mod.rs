@@ -3,6 +3,7 @@
 mod filter;
 mod lookup;
 pub mod mirror;
+pub mod narrowing;
 mod parts;
 mod rows;
 mod scan;

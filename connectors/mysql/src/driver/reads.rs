@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use flott_connector_base::columns::Builder;
-use flott_jdbc::{EachRow, Field, Misfit, Values};
+use flott_jdbc::{EachRow, Field, Misfit, Narrowing, Values};
 use flott_schema::{ErrorKind, Result};
 use flott_types::{Type, text};
 
@@ -74,11 +74,24 @@ pub fn lookup(
 
 fn equality(session: &mut Session, from: &str, field: &Field, key: &str) -> Result<String> {
     let column = format!("t.{}", quote::name(&field.column.name));
+    let is_in_seconds = is_read_as_seconds(field) && session.client.fixed_offset().is_none();
+    match Narrowing::of(field, kind(field) == Kind::Decimal)? {
+        Some(Narrowing::Truncated(micros)) if is_in_seconds => {
+            return Ok(format!("UNIX_TIMESTAMP({column}) BETWEEN {key} AND {key} + 0.{micros:06}"));
+        }
+        Some(Narrowing::Truncated(micros)) => {
+            let ty = if kind(field) == Kind::Time { "TIME" } else { "DATETIME" };
+            let first = format!("CAST({key} AS {ty}(6))");
+            let last =
+                format!("ADDTIME({first}, SEC_TO_TIME({}.{:06}))", micros / 1_000_000, micros % 1_000_000);
+            return Ok(format!("{column} BETWEEN {first} AND {last}"));
+        }
+        Some(Narrowing::Rounded(scale)) => return Ok(Narrowing::rounds_to(&column, key, scale)),
+        None => {}
+    }
     Ok(match (kind(field), &field.ty) {
         (Kind::Int(_) | Kind::Decimal, Type::Boolean) => format!("({column} <> 0) = {key}"),
-        (Kind::Timestamp, Type::TimestampLtz(_)) if session.client.fixed_offset().is_none() => {
-            format!("UNIX_TIMESTAMP({column}) = {key}")
-        }
+        _ if is_in_seconds => format!("UNIX_TIMESTAMP({column}) = {key}"),
         // The server would take the key for a string within JSON.
         (Kind::Json, _) => format!("CAST(CONVERT({column} USING utf8mb4) AS BINARY) = {key}"),
         // Only a key in the column's collation uses its index.

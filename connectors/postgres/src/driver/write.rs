@@ -1,7 +1,7 @@
 //! Sends rows: by `COPY`, or as one array for each column.
 
 use flott_connector_base::columns::{Cells, picked};
-use flott_jdbc::{Field, Relation, ServerColumn, Values, other_spelling};
+use flott_jdbc::{Field, Narrowing, Relation, ServerColumn, Values, other_spelling};
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::Type;
 
@@ -262,14 +262,20 @@ impl Session {
             self.fill(at, &kind, cells, keys.rows, fits);
             arrays.push(format!("${}::{sent}[]", at + 1));
             names += &format!("c{at}, ");
-            matches.push(match &field.column.type_name {
+            let narrowing = if as_written { None } else { Narrowing::of(field, kind == Kind::Numeric)? };
+            let value = format!("k.c{at}::{cast}");
+            matches.push(match (narrowing, &field.column.type_name) {
+                (Some(Narrowing::Truncated(micros)), _) => {
+                    format!("{column} BETWEEN {value} AND {value} + interval '{micros} microseconds'")
+                }
+                (Some(Narrowing::Rounded(scale)), _) => Narrowing::rounds_to(&column, &value, scale),
                 // An insert drops the spaces beyond the length, but the cast drops any letters.
-                bounded
+                (_, bounded)
                     if as_written && bounded.starts_with("character varying(") && bounded.ends_with(')') =>
                 {
                     format!("{column} = k.c{at}::{bounded} AND rtrim({column}) = rtrim(k.c{at})")
                 }
-                _ => format!("{column} = k.c{at}::{cast}"),
+                _ => format!("{column} = {value}"),
             });
         }
         Ok((format!("unnest({}) WITH ORDINALITY AS k ({names}place)", arrays.join(", ")), matches))

@@ -1,0 +1,50 @@
+//! Keys that are declared with fewer digits than their column has. A lookup must find the rows that a scan reads as equal.
+
+use flott_schema::{Error, ErrorCode, Result};
+use flott_types::Type;
+
+use crate::Field;
+
+const DAY_MICROS: i64 = 86_400_000_000;
+
+/// Which of the server's values are read as one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Narrowing {
+    /// The key, and the times up to so many microseconds after it.
+    Truncated(i64),
+    /// The numbers that round to the key at this scale.
+    Rounded(u8),
+}
+
+impl Narrowing {
+    /// `None` if only the key itself is. `is_decimal` tells whether the column holds decimals.
+    pub fn of(Field { column, ty }: &Field, is_decimal: bool) -> Result<Option<Self>> {
+        use Type::{Date, Decimal, Time, Timestamp, TimestampLtz};
+        let truncated = |digits: u8| Narrowing::Truncated(10i64.pow(6 - u32::from(digits)) - 1);
+        Ok(match (&column.natural, ty) {
+            (Timestamp(held) | TimestampLtz(held), Timestamp(read) | TimestampLtz(read)) if read < held => {
+                Some(truncated(*read))
+            }
+            // The natural type has at most three digits, whatever the column has.
+            (Time(held), Time(read)) if read < held || *held == 3 => Some(truncated(*read.min(held))),
+            (Timestamp(_), Date) => Some(Narrowing::Truncated(DAY_MICROS - 1)),
+            (TimestampLtz(_), Date) => {
+                return Err(Error::configuration(format!(
+                    "a lookup cannot find rows by '{}' as DATE, since the column is {}",
+                    column.name, column.type_name
+                ))
+                .with_code(ErrorCode::InvalidLookup)
+                .with_remedy(format!("declare it {}, or set 'lookup.cache' = 'FULL'", column.natural)));
+            }
+            (Decimal(_, held), Decimal(_, read)) if column.is_comparable && read >= held => None,
+            (_, Decimal(_, read)) if is_decimal => Some(Narrowing::Rounded(*read)),
+            _ => None,
+        })
+    }
+
+    /// The condition for [`Self::Rounded`]. Its range lets the server use an index.
+    pub fn rounds_to(column: &str, key: &str, scale: u8) -> String {
+        let half = format!("0.{}5", "0".repeat(scale.into()));
+        format!("{column} BETWEEN {key} - {half} AND {key} + {half} AND ROUND({column}, {scale}) = {key}")
+    }
+}
