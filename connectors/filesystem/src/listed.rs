@@ -335,7 +335,21 @@ impl SplitEnumerator for Enumerator {
                 "the snapshot of a table's partitions is from a later version of Flott",
             ));
         };
-        decode_value(state).map(|state| self.state = state)
+        self.state = decode_value(state)?;
+        // Only a stream keeps the partitions that it has begun.
+        let (was_stream, has_begun) = (!self.state.seen.is_empty(), self.state.cutter.is_some());
+        let change = match self.source.follow {
+            Follow::No if was_stream => "a stream, and would now end without the data that has come since",
+            Follow::Partitions(_) | Follow::Files(_) if has_begun && !was_stream => {
+                "a scan that ends, and a stream would read its files again"
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::configuration(format!(
+            "in the snapshot, table '{}' is read by {change}",
+            self.source.table.info.name
+        ))
+        .with_remedy("leave 'streaming-source.enable' as it was, or start without the snapshot"))
     }
 }
 

@@ -27,6 +27,7 @@ pub struct FileEnumerator {
     files: std::vec::IntoIter<FileEntry>,
     cutter: Option<SplitCutter>,
     watch: Option<Watch>,
+    seen: Seen,
     backlog: Backlog,
     /// Whether skipped files have been reported.
     has_told: bool,
@@ -36,9 +37,11 @@ pub struct FileEnumerator {
 struct Watch {
     interval: Duration,
     due: Instant,
-    /// Length and modification time of assigned files; deleted files are dropped.
-    seen: HashMap<PathBuf, (u64, u128)>,
 }
+
+/// Length and modification time of listed files; deleted files are dropped.
+#[derive(Default)]
+struct Seen(HashMap<PathBuf, (u64, u128)>);
 
 impl FileEnumerator {
     /// Lists `root`. With an interval, lists it periodically and assigns new or changed files.
@@ -58,11 +61,8 @@ impl FileEnumerator {
         split_bytes: Option<u64>,
         interval: Option<Duration>,
     ) -> Result<Self> {
-        let watch = interval.map(|interval| Watch {
-            interval: interval.max(Duration::from_millis(1)),
-            due: Instant::now(),
-            seen: HashMap::new(),
-        });
+        let watch = interval
+            .map(|interval| Watch { interval: interval.max(Duration::from_millis(1)), due: Instant::now() });
         let files = Vec::new().into_iter();
         let mut enumerator = FileEnumerator {
             root,
@@ -72,11 +72,12 @@ impl FileEnumerator {
             files,
             cutter: None,
             watch,
+            seen: Seen::default(),
             backlog: Backlog::default(),
             has_told: false,
         };
         if enumerator.watch.is_none() {
-            let files = enumerator.list()?;
+            let files = enumerator.new_files()?;
             enumerator.begin(files);
         }
         Ok(enumerator)
@@ -85,6 +86,11 @@ impl FileEnumerator {
     fn begin(&mut self, files: Vec<FileEntry>) {
         self.backlog.is_ordered = with_content(&files) <= 1;
         self.files = files.into_iter();
+    }
+
+    fn new_files(&mut self) -> Result<Vec<FileEntry>> {
+        let listed = self.list()?;
+        Ok(self.seen.new_files(listed, |folder| self.folders.reaches(&self.root, folder)))
     }
 
     /// Lists the current files. Reports skipped files once.
@@ -109,8 +115,8 @@ impl FileEnumerator {
 
     /// The state in [`SplitEnumerator::snapshot`]; the format is frozen.
     fn state(&self) -> FileEnumeratorState {
-        let seen = self.watch.iter().flat_map(|watch| &watch.seen);
-        let seen = seen.map(|(path, (length, modified_ns))| FileEntry {
+        let marker = (self.watch.is_some() == self.seen.0.is_empty()).then(FileEnumeratorState::marker);
+        let seen = self.seen.0.iter().map(|(path, (length, modified_ns))| FileEntry {
             path: path.clone(),
             length: *length,
             modified_ns: *modified_ns,
@@ -118,7 +124,7 @@ impl FileEnumerator {
         FileEnumeratorState {
             cutter: self.cutter.clone(),
             files: self.files.as_slice().to_vec(),
-            seen: seen.collect(),
+            seen: seen.chain(marker).collect(),
         }
     }
 
@@ -138,27 +144,34 @@ fn with_content(files: &[FileEntry]) -> usize {
     files.iter().filter(|file| file.length > 0).count()
 }
 
-/// The unassigned input, and the known files of a watched folder.
+/// The unassigned input, and the known files.
 #[derive(Serialize, Deserialize)]
 struct FileEnumeratorState {
     /// The unassigned rest of the current file.
     cutter: Option<SplitCutter>,
     /// Files that are listed but not started.
     files: Vec<FileEntry>,
-    /// Files of a watched folder that are assigned or in `files`, as they were listed.
+    /// Files that are assigned or in `files`, as they were listed. A [`Self::marker`] may follow.
     seen: Vec<FileEntry>,
 }
 
-impl Watch {
+impl FileEnumeratorState {
+    /// Without it, a folder was watched if it has seen files. Earlier versions kept them only then. It says the opposite.
+    fn marker() -> FileEntry {
+        FileEntry { path: PathBuf::new(), length: 0, modified_ns: 0 }
+    }
+}
+
+impl Seen {
     fn new_files(&mut self, listed: Vec<FileEntry>, is_listed: impl Fn(&Path) -> bool) -> Vec<FileEntry> {
-        let mut known = std::mem::take(&mut self.seen);
+        let mut known = std::mem::take(&mut self.0);
         let mut new = Vec::new();
         for entry in listed {
             let state = (entry.length, entry.modified_ns);
             if known.remove(&entry.path) != Some(state) {
                 new.push(entry.clone());
             }
-            self.seen.insert(entry.path, state);
+            self.0.insert(entry.path, state);
         }
         // A run without the filter must not read these again.
         let mut folders = HashMap::new();
@@ -166,7 +179,7 @@ impl Watch {
             let folder = path.parent().unwrap_or(path);
             !*folders.entry(folder.to_path_buf()).or_insert_with(|| is_listed(folder))
         });
-        self.seen.extend(known);
+        self.0.extend(known);
         new
     }
 }
@@ -182,12 +195,9 @@ impl SplitEnumerator for FileEnumerator {
         self.backlog.drains += 1;
         let now = Instant::now();
         if now >= due {
-            let listed = self.list()?;
-            if let Some(watch) = &mut self.watch {
-                watch.due = now + watch.interval;
-                let files = watch.new_files(listed, |folder| self.folders.reaches(&self.root, folder));
-                self.begin(files);
-            }
+            let files = self.new_files()?;
+            self.begin(files);
+            self.watch.iter_mut().for_each(|watch| watch.due = now + watch.interval);
             if let Some(split) = self.next_known() {
                 return Ok(Assignment::Split(split));
             }
@@ -213,17 +223,21 @@ impl SplitEnumerator for FileEnumerator {
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<()> {
-        let FileEnumeratorState { cutter, mut files, seen } = decode_value(state)?;
+        let FileEnumeratorState { cutter, mut files, mut seen } = decode_value(state)?;
+        let is_marked = seen.pop_if(|last| *last == FileEnumeratorState::marker()).is_some();
+        let was_watched = is_marked == seen.is_empty();
         // Older snapshots have them in the order of their bytes.
         sort(&mut files);
         let is_one_file =
             if self.watch.is_some() { with_content(&seen) <= 1 } else { self.backlog.is_ordered };
+        self.seen =
+            Seen(seen.into_iter().map(|entry| (entry.path, (entry.length, entry.modified_ns))).collect());
+        if was_watched && self.watch.is_none() {
+            // The scan must not end without the files that have come since.
+            files.extend(self.new_files()?);
+        }
         self.backlog.is_ordered = is_one_file && with_content(&files) + usize::from(cutter.is_some()) <= 1;
         (self.cutter, self.files) = (cutter, files.into_iter());
-        if let Some(watch) = &mut self.watch {
-            let seen = seen.into_iter().map(|entry| (entry.path, (entry.length, entry.modified_ns)));
-            watch.seen = seen.collect();
-        }
         Ok(())
     }
 }
@@ -274,6 +288,22 @@ mod tests {
                 FileEnumerator::in_folders(folder.path().into(), folders, None, None, interval).unwrap();
             state.iter().for_each(|state| enumerator.restore(state).unwrap());
             assert_eq!(names(&mut enumerator), [new]);
+            state = Some(enumerator.snapshot().unwrap());
+        }
+    }
+
+    #[test]
+    fn each_file_is_read_once_if_a_restore_starts_or_ends_the_watch() {
+        let (folder, mut state) = (tempfile::tempdir().unwrap(), None::<Vec<u8>>);
+        // A scan that ends keeps to the files of its start.
+        let runs =
+            [(true, "", ""), (false, "a", "a"), (false, "b", ""), (true, "c", "bc"), (false, "d", "d")];
+        for (is_watched, added, read) in runs {
+            added.chars().for_each(|name| std::fs::write(folder.path().join(name.to_string()), "x").unwrap());
+            let interval = is_watched.then_some(Duration::from_secs(600));
+            let mut enumerator = FileEnumerator::new(folder.path().into(), None, None, interval).unwrap();
+            state.iter().for_each(|state| enumerator.restore(state).unwrap());
+            assert_eq!(names(&mut enumerator).concat(), read);
             state = Some(enumerator.snapshot().unwrap());
         }
     }

@@ -97,6 +97,11 @@ fn new_partitions_and_files_are_read_once_also_after_a_kill() {
     script.wait_for_lines(4);
     script.wait_for_checkpoint();
     assert_eq!(seen(&script), "[create-time, 12][create-time, 2][partition-name, 12][partition-time, 12]");
+
+    let bounded = streams.join(" UNION ALL ").replace("enable' = 'true'", "enable' = 'false'");
+    script.restore_as(&format!("{} {sink} INSERT INTO seen {bounded}", db.entered()));
+    let ended = script.wait();
+    assert!(ended.stderr.contains("leave 'streaming-source.enable' as it was"), "{ended:?}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use flott_dataflow::source::Source;
+use flott_dataflow::context::{OperatorContext, TaskContext};
+use flott_dataflow::source::{Source, SourceReader};
 
 use super::*;
 use crate::frozen_tests::{self as frozen, check_item};
@@ -36,6 +37,18 @@ fn partitions_are_dealt_out_evenly_and_new_ones_as_they_are_found() {
     let assigned = assign(&mut enumerator, &[0, 1, 2]);
     let new: Vec<_> = assigned.into_iter().flat_map(|assigned| assigned.splits).collect();
     assert_eq!(new, [split("a", 6, 0)], "a partition is found once");
+}
+
+#[test]
+fn an_endless_source_refuses_a_restored_split_that_stops() {
+    let task = TaskContext::new("job", "vertex", 0, 1, 128, Default::default());
+    let ctx = OperatorContext::new(task.into(), "", "");
+    let add = |builder: KafkaSourceBuilder| {
+        let mut reader = builder.deserializer(from_fn(|_| Ok(Some(0u8)))).build().reader(&ctx).unwrap();
+        reader.add_split(KafkaSplit { stop: Some(9), ..split("a", 0, 5) })
+    };
+    add(source(&["a"]).bounded(OffsetsInitializer::latest())).unwrap();
+    assert!(add(source(&["a"])).unwrap_err().to_string().contains("stopping offsets"));
 }
 
 #[test]

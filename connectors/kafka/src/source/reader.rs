@@ -359,6 +359,14 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
     type Split = KafkaSplit;
 
     fn add_split(&mut self, split: KafkaSplit) -> Result<()> {
+        // The snapshot has no offsets of the partitions that have reached their stop.
+        if split.stop.is_some() && self.settings.stopping.is_none() {
+            return Err(Error::configuration(format!(
+                "in the snapshot the source has stopping offsets, so {} would not be read beyond its own",
+                split.partition
+            ))
+            .with_remedy("keep the source bounded ('scan.bounded.mode'), or start without the snapshot"));
+        }
         let id = split.id();
         if split.is_read() {
             self.ended.push(id);

@@ -113,14 +113,28 @@ impl SplitEnumerator for Enumerator {
 #[cfg(test)]
 mod tests {
     use flott_connector_base::options::Options;
+    use flott_dataflow::context::{OperatorContext, TaskContext};
+    use flott_dataflow::source::SourceReader;
 
     use super::*;
     use crate::connector::tests::table;
     use crate::options::GROUPS;
     use crate::stream::position::Id;
+    use crate::stream::reader::Reader;
 
     /// Frozen: the stream `a` after `5-1`, its seventh entry, up to `9-0`.
     const VERSION_1: &[u8] = &[1, 1, 1, b'a', 1, 0, 1, b'a', 5, 1, 2, 7, 1, 9, 0];
+
+    #[test]
+    fn an_endless_scan_refuses_a_restored_split_that_ends() {
+        let table = table(1, &[], "stream=a");
+        let scan =
+            StreamScan::new(&table, &Options::declared(&table.options, GROUPS.into()).unwrap()).unwrap();
+        let State { mut waiting, .. } = decode_value(&VERSION_1[1..]).unwrap();
+        let task = TaskContext::new("job", "vertex", 0, 1, 128, Default::default());
+        let mut reader = Reader::new(scan, &OperatorContext::new(task.into(), "", ""));
+        assert!(reader.add_split(waiting.remove(0)).unwrap_err().to_string().contains("the scan is bounded"));
+    }
 
     #[test]
     fn the_stored_state_is_read_and_written_as_ever() {

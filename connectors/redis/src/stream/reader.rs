@@ -11,7 +11,7 @@ use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::{OperatorContext, OperatorMetrics};
 use flott_dataflow::source::{SourceReader, SplitId, SplitRead, split_id};
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 
 use super::StreamScan;
 use super::fetch::{Fetcher, Item};
@@ -51,6 +51,14 @@ impl SourceReader for Reader {
     type Split = Split;
 
     fn add_split(&mut self, Split::V1(cursor): Split) -> Result<()> {
+        // The snapshot has no positions of the streams that have reached their end.
+        if cursor.end.is_some() && self.scan.end.is_none() {
+            return Err(Error::configuration(format!(
+                "in the snapshot the scan is bounded, so the stream '{}' would not be read beyond its end",
+                cursor.stream
+            ))
+            .with_remedy("keep 'scan.bounded.mode', or start without the snapshot"));
+        }
         let (feed, scan, own) = (Feed::new(BATCHES_AHEAD), self.scan.clone(), cursor.clone());
         let (batch_rows, metrics) = (self.batch_rows, self.metrics.clone());
         feed.spawn("flott-redis", move |feeder| {
