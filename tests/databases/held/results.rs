@@ -96,3 +96,35 @@ fn sorted_input_gives_a_temporal_join_its_versions_in_order() {
     let version = |id: i32| Some(if id % 7 == 0 { id - 40 } else { id }).filter(|version| *version >= 0);
     assert_eq!(found, (0..2000).filter_map(|id| Some(format!("[{id}, {}]", version(id)?))).collect());
 }
+
+#[test]
+fn a_job_whose_input_gets_an_end_commits_what_it_holds() {
+    let Some(db) = database::postgres() else { return };
+    for query in ["SELECT n, n FROM numbers", "SELECT MOD(n, 2), SUM(n) FROM numbers GROUP BY MOD(n, 2)"] {
+        db.run("DROP TABLE IF EXISTS result; CREATE TABLE result (k BIGINT PRIMARY KEY, a BIGINT)");
+        let input = tempfile::tempdir().unwrap();
+        let job = |options: &str| {
+            format!(
+                "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv'{options});
+                 CREATE TABLE `result` (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ({}); INSERT INTO `result` {query};",
+                input.path().display(),
+                db.jdbc("result")
+            )
+        };
+        std::fs::write(input.path().join("1.csv"), "1\n2\n").unwrap();
+        // The checkpoint has rows that are not committed.
+        let mut blocker = db.session();
+        blocker.run("BEGIN; LOCK TABLE result IN SHARE MODE");
+        let mut script = Script::start(&job(", 'source.monitor-interval' = '100 ms'"));
+        let waits = "SELECT count(*) FROM pg_locks WHERE relation = 'result'::regclass AND NOT granted";
+        script.eventually(|_| db.value(waits), "1");
+        script.kill();
+        blocker.run("ROLLBACK");
+        assert!(super::result(&db).is_empty());
+        std::fs::write(input.path().join("2.csv"), "3\n").unwrap();
+        script.restore_as(&job(""));
+        script.wait().succeeded();
+        let wanted = if query.contains("SUM") { &["0|2", "1|4"][..] } else { &["1|1", "2|2", "3|3"] };
+        assert_eq!(super::result(&db), wanted);
+    }
+}

@@ -1,6 +1,7 @@
 //! Adds the sinks of a plan to a job, each behind what holds its changes until a checkpoint.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use arrow_array::ArrayRef;
@@ -117,6 +118,27 @@ impl Plan {
             .joint()
             .filter(|_| !self.is_in_program && !node.is_bounded)
             .map_or(Route::Held, Route::Joint)
+    }
+
+    /// Lets the sinks with these uids stay endless, if the end of their input would change their routes. A snapshot has
+    /// their uncommitted changes in the operators of the former route.
+    pub(super) fn keep_routes(&mut self, endless: &BTreeSet<&String>) {
+        let has_end = |at: &usize| {
+            let node = &self.nodes[*at].0;
+            matches!(node.step, Step::Sink(_)) && node.is_bounded && endless.contains(&self.uids[*at])
+        };
+        let sinks = Vec::from_iter((0..self.nodes.len()).filter(has_end));
+        let mut routes = |is_bounded: bool| {
+            sinks.iter().for_each(|at| self.nodes[*at].0.is_bounded = is_bounded);
+            let route = |at: &usize| match &self.nodes[*at].0.step {
+                Step::Sink(sink) => Some(discriminant(&self.route(*at, sink))),
+                _ => None,
+            };
+            Vec::from_iter(sinks.iter().map(route))
+        };
+        if routes(true) == routes(false) {
+            routes(true);
+        }
     }
 
     /// Whether a sink with a key may hold rows of a failed attempt. Only a replay of every change overwrites those.

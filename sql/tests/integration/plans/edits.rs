@@ -232,3 +232,20 @@ fn aggregates_may_be_added_removed_reordered_and_changed() {
     let rows = restored(&Killed::when(&second, |_| true), "", &edited);
     assert!((0..7).all(|k| rows[&k][0] > 20 && rows[&k][1] == total(k)), "{rows:?}");
 }
+
+#[test]
+fn a_scan_that_has_finished_cannot_become_endless() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("1.csv"), "1\n").unwrap();
+    let script = |options: &str| {
+        format!(
+            "{} CREATE TABLE f (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv'{options}); {}",
+            tables(20),
+            folder.path().display(),
+            set_of("INSERT INTO extra SELECT n, n, n FROM f; INSERT INTO sums SELECT id, k, n FROM t;")
+        )
+    };
+    let job = Killed::when(&script(""), |manifest| manifest.tasks.iter().any(|task| task.finished));
+    let monitored = script(", 'source.monitor-interval' = '1 s'");
+    check(&job.path, &monitored, &["refused .. it had reached its end"]).unwrap();
+}

@@ -226,12 +226,17 @@ impl Plan {
         let needless: Vec<String> = mappings.iter().filter_map(|mapping| mapping.replaces.clone()).collect();
         let mut verdicts = self.inherit(mappings, snapshot);
         if let Some(stored) = &snapshot.plan {
+            let endless = stored.uids.iter().zip(&stored.nodes).filter(|(_, (node, _))| !node.is_bounded);
+            self.keep_routes(&endless.map(|(uid, _)| uid).collect());
             self.writers = stored.writers.clone();
             self.writers = self.all_writers(&stored.uids);
         }
         for (uid, (node, _)) in snapshot.plan.iter().flat_map(|stored| stored.uids.iter().zip(&stored.nodes))
         {
             let has_state = snapshot.operators.get(uid).is_some_and(|saved| saved.has_state);
+            if matches!(node.step, Step::Scan(_)) && node.is_bounded {
+                verdicts.extend(self.ended_early(uid, snapshot));
+            }
             if matches!(node.step, Step::Stateful { .. }) && has_state && !self.uids.contains(uid) {
                 let verdict = Verdict::unclaimed(uid, describe(node), snapshot.may_drop);
                 verdicts.push(match needless.contains(uid) {
@@ -241,6 +246,19 @@ impl Plan {
             }
         }
         verdicts
+    }
+
+    /// For a scan that had an end. A source that has finished is not started again.
+    fn ended_early(&self, uid: &str, snapshot: &Snapshot) -> Option<Verdict> {
+        let node = &self.nodes[self.uids.iter().position(|own| own == uid)?].0;
+        (!node.is_bounded && snapshot.operators.get(uid)?.had_finished).then(|| Verdict {
+            uid: uid.into(),
+            operator: describe(node),
+            outcome: RestoreOutcome::Refused,
+            reason: format!(
+                "it had reached its end, and would read no new rows; keep its end, or {START_ANEW}"
+            ),
+        })
     }
 
     fn inherit(&mut self, mappings: Vec<StateMapping>, snapshot: &Snapshot) -> Vec<Verdict> {
