@@ -7,6 +7,7 @@ mod automaton;
 mod check;
 mod compile;
 mod crowd;
+mod followers;
 mod host;
 mod parked;
 mod partial;

@@ -89,6 +89,32 @@ fn a_start_gets_its_first_match_however_long_that_waits() {
 }
 
 #[test]
+fn a_start_keeps_one_partial_match_for_each_future() {
+    let funnel = |skip: &str, within: &str, last: &str| {
+        format!(
+            "B.i - A.i AS n AFTER MATCH SKIP {skip} PATTERN (A X*? B Y*? C) {within}
+             DEFINE A AS MOD(A.i, 4) = 1, B AS MOD(B.i, 100) = 0, C AS {last}"
+        )
+    };
+    // Each match has the last B before its C.
+    let cases = [
+        (funnel("PAST LAST ROW", "", "C.i = 2999"), "1 | 2899"),
+        (funnel("TO NEXT ROW", "", "C.i = 2999"), "725 | 1051975"),
+        (funnel("PAST LAST ROW", "WITHIN INTERVAL '2' SECOND", "C.i = 2999"), "1 | 1899"),
+        // No two starts have the same future, so they are parked.
+        (funnel("TO NEXT ROW", "", "C.i = 2999 AND C.i > A.i + 2000"), "250 | 600250"),
+    ];
+    let setup = format!(
+        "{TABLES} RESET 'table.exec.pattern.max-partial-matches'; SET 'table.exec.pattern.max-rows' = '3000';"
+    );
+    check_all("funnels", &cases, |(clauses, wanted): &(String, &str)| {
+        in_each_way(clauses, &[&BATCH, &Way { batch_rows: 200, ..TINY_BUDGET }], &|way| {
+            same_rows(&[wanted.to_string()], &way.table(&setup, &query(clauses))?[1..])
+        })
+    });
+}
+
+#[test]
 fn matches_at_the_end_of_the_input_are_not_late() {
     let query = "WITH m AS (SELECT * FROM t MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES MATCH_ROWTIME() AS rt
         PATTERN (A B*? C) DEFINE A AS A.i < 5, C AS C.i = A.i + 1 AND A.i > 1))

@@ -46,11 +46,13 @@ pub(super) struct Crowd<T> {
     /// The starts of the waiting matches.
     matched: BTreeSet<u64>,
     paused_until: u64,
+    /// The least size of the run since all its partial matches were merged.
+    pub merged_size: usize,
     /// The tests beyond the limit that later events have not made up for.
     debt: usize,
 }
 
-impl<T: Default> Crowd<T> {
+impl<T: Clone + Default> Crowd<T> {
     /// Lets the first match of each start wait.
     #[inline]
     pub fn admit(

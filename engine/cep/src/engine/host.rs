@@ -48,6 +48,7 @@ pub trait Host {
 /// What a host knows of the trails that take event after event in one state.
 pub trait Parking<T> {
     /// Orders the matches of one start by their last event, and then by the pattern's preference. The least is emitted.
+    /// Partial matches of one start with the same future have the order of their matches.
     fn rank(&self, one: &T, other: &T) -> Ordering;
 
     /// The values that the conditions of a state read from this trail alone, if they stay the same while it loops there.

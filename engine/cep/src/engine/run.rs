@@ -3,10 +3,11 @@
 //! Partial matches in one state that no condition can tell apart have the same future. The earliest leads, and the
 //! others follow at no cost per event. They catch up when the leader matches, times out or is discarded.
 //!
-//! With a host that parks, each start has only its first match. A run with many partial or waiting matches then becomes a
-//! [`Crowd`] until it is empty again.
+//! With a host that parks, each start has only its first match, and so only one partial match for each future. A run
+//! with many partial or waiting matches then becomes a [`Crowd`] until it is empty again.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use derive_where::derive_where;
 use flott_schema::Result;
@@ -273,10 +274,13 @@ impl<T: Clone + Default> Run<T> {
         if is_crowded && self.crowd.is_none() && is_ranked {
             self.become_crowd(host);
         }
+        if is_ranked && automaton.is_ambiguous && !automaton.has_one_loop {
+            self.drop_rivals(host, now, limits);
+        }
         self.distinct = self.distinct.min(count);
         let is_due = count >= (2 * self.distinct).max(if has_parked { PARKED_MIN } else { MERGED_MIN });
         if is_excess || is_due && (is_ranked || count >= REORDERED_MIN || !self.may_tie(automaton, host)) {
-            self.merge(host, now);
+            self.merge(host, now, is_ranked && automaton.is_ambiguous);
         }
         if let (Some(crowd), Some(parking)) = (&mut self.crowd, host.parking())
             && (is_excess
@@ -284,6 +288,28 @@ impl<T: Clone + Default> Run<T> {
             && crowd.may_park(&self.open, is_excess)
         {
             crowd.park(parking, now + 1, &mut self.open);
+        }
+    }
+
+    /// Merges the parked partial matches too, once the run has doubled or is beyond its limit. In `A B*? C D*? E`, each `C`
+    /// gives every start a further one.
+    fn drop_rivals(&mut self, host: &mut impl Host<Trail = T>, now: u64, limits: &Limits) {
+        let (size, has_parked) = (self.size(), self.parked() > 0);
+        let has_doubled = self.crowd.as_mut().is_some_and(|crowd| {
+            crowd.merged_size = crowd.merged_size.min(size);
+            has_parked && size >= 2 * crowd.merged_size
+        });
+        if !has_doubled && size - 1 <= limits.events {
+            return;
+        }
+        self.wake_early(host, |_| true);
+        self.merge(host, now, true);
+        let size = self.size();
+        if let (Some(crowd), Some(parking)) = (&mut self.crowd, host.parking()) {
+            crowd.merged_size = size;
+            if has_parked {
+                crowd.park(parking, now + 1, &mut self.open);
+            }
         }
     }
 
@@ -338,10 +364,10 @@ impl<T: Clone + Default> Run<T> {
             self.open.push(partial);
             return Ok(());
         }
-        for (mut follower, since) in partial.followers {
-            host.catch_up(&mut follower.trail, since, &partial.leader.trail);
-            ended.push(follower);
-        }
+        partial
+            .followers
+            .into_iter()
+            .for_each(|follower| ended.push(partial.leader.caught_up(follower, host)));
         ended.push(partial.leader);
         Ok(())
     }
@@ -411,27 +437,28 @@ impl<T: Clone + Default> Run<T> {
     }
 
     /// Makes followers of the partial matches whose future an earlier one shares. `now` is the last position.
-    fn merge(&mut self, host: &mut impl Host<Trail = T>, now: u64) {
+    /// With `has_rivals`, a start may have several, of which the host ranks one first.
+    fn merge(&mut self, host: &mut impl Host<Trail = T>, now: u64, has_rivals: bool) {
         let mut all = std::mem::take(&mut self.open.0);
         all.sort_by_key(Partial::position);
         let (mut leaders, mut summary) = (HashMap::<Vec<u8>, usize>::new(), Vec::new());
-        for partial in all {
+        let mut overlapping = BTreeMap::<usize, Vec<Partial<T>>>::new();
+        for mut partial in all {
             summary.clear();
             summary.extend(partial.state.to_le_bytes());
             let is_known =
                 partial.position() != UNSTARTED && host.summarize(&partial.leader.trail, &mut summary);
-            let group = leaders.get(&summary).filter(|_| is_known).map(|at| &mut self.open.0[*at].followers);
-            match group
-                .filter(|group| group.back().is_none_or(|(last, _)| last.position <= partial.position()))
-            {
-                Some(group) => {
-                    group.push_back((partial.leader.clone(), now));
-                    for (mut follower, since) in partial.followers {
-                        host.catch_up(&mut follower.trail, since, &partial.leader.trail);
-                        group.push_back((follower, now));
-                    }
+            if has_rivals {
+                partial.rejoin(host, now);
+            }
+            match leaders.get(&summary).filter(|_| is_known).map(|at| (*at, &mut self.open.0[*at])) {
+                Some((at, group)) if has_rivals && group.last_position() >= partial.position() => {
+                    overlapping.entry(at).or_default().push(partial)
                 }
-                None => {
+                Some((_, group)) if group.last_position() <= partial.position() => {
+                    group.append(partial, host, now)
+                }
+                _ => {
                     if is_known {
                         leaders.insert(summary.clone(), self.open.0.len());
                     }
@@ -439,6 +466,7 @@ impl<T: Clone + Default> Run<T> {
                 }
             }
         }
+        overlapping.into_iter().for_each(|(at, others)| self.open.0[at].absorb(others, host, now));
         self.distinct = self.open.0.len();
     }
 }

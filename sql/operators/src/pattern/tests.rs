@@ -189,3 +189,69 @@ fn each_start_of_a_crowded_key_gets_its_shortest_match() {
         assert_eq!(driven.stored_bytes(), 0);
     }
 }
+
+/// `A X*? B Y*? C`. A row has a flag for `A` and one for `B`, and a value. That of `C` exceeds 0, or that of `A`.
+fn funnel(compares: bool) -> Recognize {
+    let row = |variable: u32| Row::Of { variables: 1 << variable, is_from_last: false, offset: 0, back: 0 };
+    let mut spec = Recognize { stored: vec![Type::BigInt; 4], ..spec() };
+    let any = |pattern: Pattern<usize>, name| pattern.next(name).one_or_more().optional().consecutive();
+    let until_b = any(Pattern::begin("A").when_condition(0), "X").next("B").when_condition(1);
+    spec.pattern = any(until_b, "Y").next("C").when_condition(2);
+    let column = |row, at| Typed::Column(Layout::Integer, row, at);
+    let formula = |operands, typed| Formula { operands, program: Arc::new(Unchanged), typed: Some(typed) };
+    let last = match compares {
+        true => formula(
+            vec![(Operand::Column(row(0), 3), Type::BigInt)],
+            Typed::Compare(Box::new([column(Row::Current, 3), column(row(0), 3)]), Greater, false),
+        ),
+        false => formula(Vec::new(), column(Row::Current, 3)),
+    };
+    let flag = |at| formula(Vec::new(), column(Row::Current, at));
+    spec.conditions = vec![(0, flag(1)), (2, flag(2)), (4, last)];
+    spec.measures.operands = [0, 2, 4].map(|at| (Operand::Column(row(at), 0), Type::BigInt)).into();
+    spec
+}
+
+#[test]
+fn each_start_of_a_funnel_gets_its_first_end_with_the_last_step_before_it() {
+    for seed in 0..32 {
+        let (mut random, skips_past, compares) = (Random(seed), seed % 2 == 0, seed % 4 < 2);
+        let (within, b_part, values) =
+            ([170, 5000][random.below(2)], 2 + random.below(30), [3, 150][random.below(2)]);
+        let mut row = |_| {
+            let is_a = random.below(2);
+            let value = match compares {
+                true if is_a == 1 || random.below(60) == 0 => random.below(values) * (2 - is_a),
+                true => 0,
+                false => usize::from(random.below(200) == 0),
+            };
+            [is_a, usize::from(random.below(b_part) == 0), value]
+        };
+        let (rows, mut wanted, mut resume_at) = (Vec::from_iter((0..900).map(&mut row)), Vec::new(), 0);
+        for (a, [_, _, value]) in rows.iter().enumerate().filter(|(_, row)| row[0] == 1) {
+            let (end, is_b) = (rows.len().min(a + within), |at: &usize| rows[*at][1] == 1);
+            let is_c = |at: &usize| rows[*at][2] > if compares { *value } else { 0 };
+            let c = (a + 1..end).find(is_b).and_then(|first_b| (first_b + 1..end).find(is_c));
+            let Some(c) = c.filter(|_| a >= resume_at) else { continue };
+            wanted.push(format!("+I 0 {a} {} {c}", (a + 1..c).rfind(is_b).unwrap()));
+            resume_at = if skips_past { c + 1 } else { 0 };
+        }
+        let mut spec = funnel(compares);
+        let after_match = if skips_past { AfterMatch::SkipPastLast } else { AfterMatch::SkipToNext };
+        spec.pattern = spec.pattern.within(Duration::from_millis(within as u64)).after_match(after_match);
+        spec.limits.events = 2000;
+        let (mut driven, mut found) =
+            (Driven::new(spec, BACKENDS[seed as usize % 3], Ttl::default()), Vec::new());
+        for start in (0..rows.len()).step_by(30) {
+            let line =
+                |time: usize| format!("+I 0 {time} {}", rows[time].map(|one| one.to_string()).join(" "));
+            found.extend(driven.push(0, &Vec::from_iter((start..start + 30).map(line))));
+            found.extend(driven.signal(Signal::Watermark((start + random.below(30)) as i64)));
+            if random.below(6) == 0 {
+                driven.restore();
+            }
+        }
+        found.extend(driven.signal(Signal::Watermark(100_000)));
+        assert_eq!(found, wanted, "seed {seed}");
+    }
+}
