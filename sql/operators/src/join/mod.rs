@@ -15,6 +15,7 @@ mod null_test;
 pub(crate) mod pairs;
 mod partners;
 mod prefilter;
+mod renewals;
 mod search;
 mod set;
 mod side;

@@ -30,6 +30,9 @@ pub struct StreamingJoin {
     /// Whether changes with many partners may wait for those that cancel them. It is set for each start.
     #[serde(skip)]
     pub deferral: Deferral,
+    /// Whether no later state has a shorter time to live. It is set for each start.
+    #[serde(skip)]
+    pub has_shortest_ttl: bool,
     /// A right column in which the readers want only NULL, if it [may skip pairs](Self::may_skip_pairs). It is set for each start.
     #[serde(skip)]
     pub null_tested: Option<usize>,
@@ -61,6 +64,7 @@ impl StreamingJoin {
             unique: Default::default(),
             cancels: false,
             deferral: Deferral::Never,
+            has_shortest_ttl: false,
             null_tested: None,
             semi: None,
             extremes: Vec::new(),

@@ -18,13 +18,14 @@ use super::meeting::{Meeting, Run, Semi};
 use super::null_test::NullTest;
 use super::pairs::{PADDING, Stored, part_rows};
 use super::partners::{Partners, has_match};
+use super::renewals::Renewals;
 use super::search::{SMALL_LOG_BYTES, Search, Visits, Wanted};
 use super::set;
 use super::side::{Found, Place, Side};
 use super::spec::StreamingJoin;
 use crate::amend::{Matched, match_retractions};
 use crate::batch::join::ordered::Limits;
-use crate::lists::{Lists, is_long};
+use crate::lists::{Lists, entries, is_long};
 use crate::row::{BATCH_ROWS, Encoded, Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
@@ -80,6 +81,7 @@ struct Joining {
     waiting: Option<(usize, ChangeBatch)>,
     defers: bool,
     deferred: [Deferred; 2],
+    renewals: Option<[Renewals; 2]>,
     /// Whether `waiting` has been deferred before.
     has_waited: bool,
     current: Option<Part>,
@@ -107,6 +109,11 @@ impl Spec for StreamingJoin {
                 .or(null_test.as_ref().is_some_and(NullTest::skips_pairs).then_some(Semi::Unmatched)),
             ..self.clone()
         };
+        let defers = self.cancels
+            && match self.deferral {
+                Deferral::WithCheckpoints => ctx.task.snapshots.last_commit_waits(),
+                other => other == Deferral::Always,
+            };
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
             sides: [side(0, "left")?, side(1, "right")?],
@@ -120,10 +127,9 @@ impl Spec for StreamingJoin {
                 .then(|| RecordTable::open(ctx, "subquery", &budget))
                 .transpose()?,
             waiting: None,
-            defers: match self.deferral {
-                Deferral::WithCheckpoints => ctx.task.snapshots.last_commit_waits(),
-                other => other == Deferral::Always,
-            },
+            defers,
+            renewals: (ttl.of(0).filter(|_| defers && self.has_shortest_ttl && ttl.of(0) == ttl.of(1)))
+                .map(|ttl_ms| [(); 2].map(|()| Renewals::new(ttl_ms))),
             deferred: Default::default(),
             has_waited: false,
             current: None,
@@ -188,6 +194,34 @@ impl Joining {
         }
         rest.retain(|change| change.rows().next().is_some());
         Ok((rest, matched))
+    }
+
+    /// Takes out the updates that need only renew their rows, with the slots that they would have probed.
+    fn take_renewals(
+        &mut self,
+        (side, slots): (usize, &[u32]),
+        changes: &mut Vec<Change>,
+        probed: &mut Vec<(u32, Found)>,
+    ) -> Vec<Change> {
+        let Some(renewals) = &mut self.renewals else { return Vec::new() };
+        let (keys, now_ms) = (self.sides[side].keys(), self.ctx.task.now_ms());
+        let mut has_change = vec![false; keys.slots().len()];
+        for Change { old, new } in changes.iter().copied() {
+            has_change[slots[old.min(new) as usize] as usize] |=
+                old.max(new) == PADDING || self.items.get(old) != self.items.get(new);
+        }
+        let mut is_taken = vec![false; has_change.len()];
+        probed.retain(|(slot, found)| {
+            let (_, key, own) = keys.get(*slot);
+            is_taken[*slot as usize] = !has_change[*slot as usize]
+                && self.sides[1 - side].rows(found) >= PARTNERS_MIN
+                && !is_long(own)
+                && entries(own).count() == 1
+                && self.deferred[side].place(key).is_none()
+                && !renewals[side].is_due(key, now_ms);
+            !is_taken[*slot as usize]
+        });
+        changes.extract_if(.., |change| is_taken[slots[change.row()] as usize]).collect()
     }
 
     /// Takes out the changes that wait, with the slots that they would have probed.
@@ -262,11 +296,17 @@ impl Joining {
         }
         let probed: Vec<u32> = own.keys().slots().filter(|slot| is_probed[*slot as usize]).collect();
         let mut probed = Vec::from_iter(probed.iter().copied().zip(other.find(own.keys(), &probed)?));
+        let may_skip = self.defers && spec.retracts[side] && amended.is_none() && spec.set != Some(side);
+        let renewing = match may_skip && spec.semi.is_none() && !spec.shape.outer[side] {
+            true => self.take_renewals((side, &slots), &mut changes, &mut probed),
+            false => Vec::new(),
+        };
         // A search meets few of the partners.
-        let may_wait =
-            self.defers && spec.cancels && spec.retracts[side] && self.searches[1 - side].is_none();
-        if may_wait && amended.is_none() && !self.has_waited && spec.set != Some(side) {
+        if may_skip && self.searches[1 - side].is_none() && !self.has_waited {
             self.defer((side, &batch, &slots), &mut changes, &mut probed);
+        }
+        if !renewing.is_empty() {
+            amended = Some([&renewing[..], &changes].concat());
         }
         let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
         let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);

@@ -428,3 +428,26 @@ fn a_multi_join_multiplies_the_chunks_of_hot_keys() {
         assert!(table == wanted, "seed {seed}");
     }
 }
+
+#[test]
+fn an_update_that_changes_nothing_renews_its_row_and_seldom_repeats_its_pairs() {
+    let spec = StreamingJoin {
+        deferral: Deferral::Always,
+        cancels: true,
+        has_shortest_ttl: true,
+        ..join([false; 2], [false, true], None)
+    };
+    let (mut driven, same) = (Driven::new(spec, BACKENDS[0], Ttl([1600; 2])), ["-U 1 0 7", "+U 1 0 7"]);
+    driven.push(1, &["+I 1 0 7"]);
+    assert_eq!(driven.push(0, &["+I 1 0 1", "+I 1 0 2", "+I 1 0 3"]).len(), 3);
+    let after = |driven: &mut Driven, ms: i64, changes: &[&str]| {
+        driven.wait(ms);
+        driven.push(1, changes).len()
+    };
+    assert_eq!([0, 0, 99, 1, 50].map(|ms| after(&mut driven, ms, &same)), [6, 0, 0, 6, 0]);
+    // Only the last of those updates has kept the row.
+    driven.wait(1590);
+    assert_eq!(driven.push(0, &["+I 1 0 4", "+I 1 0 5"]).len(), 2);
+    assert!(after(&mut driven, 0, &same) > 0);
+    assert!(after(&mut driven, 0, &["-U 1 0 7", "+U 1 0 8"]) + driven.signal(Signal::EndOfInput).len() >= 4);
+}

@@ -57,6 +57,7 @@ impl Plan {
         let (mut groups, mut errors, merged) = (Groups::default(), Vec::new(), self.merged_tables());
         let (mut senders, letter_scan, is_of_streams) =
             (Senders::default(), self.letter_scan(), self.is_of_streams());
+        let shortest_ttl_ms = self.shortest_ttl_ms();
         let (consolidations, deferrals, mut watched) = (self.consolidations(), self.deferrals(), Vec::new());
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
@@ -140,9 +141,10 @@ impl Plan {
                     let keyed = Vec::from_iter(keyed);
                     let signature =
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
-                    let (make, has) =
-                        self.spec_of(at, &spec.for_start(deferrals[at], self.null_tested(at)), &name)?;
                     let ttl = node.ttl(&self.settings);
+                    let started =
+                        spec.for_start(deferrals[at], ttl.of(0) == shortest_ttl_ms, self.null_tested(at));
+                    let (make, has) = self.spec_of(at, &started, &name)?;
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";
                     let rows = senders.noting(env, has == BadPairs::Letters, || {

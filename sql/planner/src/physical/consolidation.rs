@@ -8,7 +8,7 @@ use flott_table::aggregate::Call;
 use flott_table::consolidate::Consolidating;
 use flott_table::join::Deferral;
 use flott_table::over::Pace;
-use flott_table::state::{Emit, Ttl};
+use flott_table::state::Emit;
 use flott_types::connector::Changelog;
 
 use super::node::{Node, Step};
@@ -61,8 +61,13 @@ impl Plan {
             || settings.without_chaining
             || !settings.has(Feature::Optimizer)
             || self.is_of_streams()
-            || is_written_at_once
-            || self.nodes.iter().any(|(node, _)| node.ttl(settings) != Ttl::default()))
+            || is_written_at_once)
+    }
+
+    /// The shortest time to live of any state.
+    pub(super) fn shortest_ttl_ms(&self) -> Option<i64> {
+        let ttls = self.nodes.iter().map(|(node, _)| node.ttl(&self.settings));
+        ttls.flat_map(|ttl| [ttl.of(0), ttl.of(1)]).flatten().min()
     }
 
     /// For each node, when it and all later ones can bear that changes come late, and out of order between keys.
@@ -100,7 +105,7 @@ impl Plan {
     /// For each node, whether its changes are consolidated.
     pub(super) fn consolidations(&self) -> Vec<bool> {
         let mut chosen = vec![false; self.nodes.len()];
-        if !self.may_skip_states() {
+        if !self.may_skip_states() || self.shortest_ttl_ms().is_some() {
             return chosen;
         }
         let mut readers = vec![Reader::GainsLittle; self.nodes.len()];

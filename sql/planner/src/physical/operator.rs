@@ -120,10 +120,16 @@ impl Operator {
     }
 
     /// With what a join learns of its readers at each start.
-    pub fn for_start(&self, deferral: Deferral, null_tested: Option<usize>) -> Operator {
+    pub fn for_start(
+        &self,
+        deferral: Deferral,
+        has_shortest_ttl: bool,
+        null_tested: Option<usize>,
+    ) -> Operator {
         let mut operator = self.clone();
         if let Operator::Join { spec, .. } = &mut operator {
-            (spec.deferral, spec.null_tested) = (deferral, null_tested);
+            (spec.deferral, spec.has_shortest_ttl, spec.null_tested) =
+                (deferral, has_shortest_ttl, null_tested);
         }
         operator
     }
