@@ -27,6 +27,7 @@ pub mod rank;
 pub mod recall;
 pub mod repair;
 pub mod restamp;
+mod rounds;
 pub mod row;
 pub mod sort;
 pub mod state;

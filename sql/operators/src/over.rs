@@ -15,7 +15,6 @@ mod operator;
 mod others;
 mod partition;
 mod queue;
-mod rounds;
 mod spec;
 mod store;
 mod streaming;

@@ -1,4 +1,4 @@
-//! `GROUP BY`: one change per key and batch, or one final row per key.
+//! `GROUP BY`: one change per key and batch, or one final row per key. Batches that would each rewrite long lists are taken together.
 //!
 //! With a time to live a group expires after its last row. Its distinct values were written no later, so they are gone too.
 
@@ -18,11 +18,15 @@ use super::extremes::{Extremes, Touched};
 use super::function::Call;
 use super::stored::OpenCalls;
 use super::stored::Stored;
+use crate::rounds::Rounds;
 use crate::row::token::{NULL, items, put_bytes, put_int};
 use crate::row::{Output, is_added};
 use crate::state::{Budget, Clock, Deadlines, Emit, Keys, Maxima, RecordTable, RowsByKey, Ttl, pieces};
 use crate::stateful::{Repeating, Spec, Stateful};
 use crate::view::View;
+
+/// A result that reads so much state costs about as much as a row.
+const ROW_BYTES: usize = 16;
 
 /// Emits the keys, then the results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,6 +49,9 @@ struct Grouping {
     distinct: Vec<Distinct>,
     extremes: Vec<Extremes>,
     states: Option<Stored>,
+    rounds: Rounds,
+    /// Whether the last results have read large states.
+    is_costly: bool,
     ttl_ms: Option<i64>,
     /// Counts the groups begun with a time to live.
     generation: [i64; 1],
@@ -120,6 +127,8 @@ impl Group {
                 .collect::<Result<_>>()?,
             extremes: Extremes::open_all(ctx, self, &budget, ttl_ms)?,
             states: Stored::open(ctx, OpenCalls::of_groups(&accumulators, self.retracts)?, &budget)?,
+            rounds: Rounds::default(),
+            is_costly: false,
             accumulators,
             ttl_ms,
             saved: Maxima::open(ctx, "groups.generation".into(), &mut generation)?,
@@ -271,6 +280,31 @@ impl Grouping {
         Ok(())
     }
 
+    fn take_all(&mut self, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        // Changes stay together, since they may cancel.
+        match self.spec.retracts || self.is_costly {
+            true => self.take(batch, out)?,
+            false => pieces(batch, self.spec.keys, &self.groups)
+                .into_iter()
+                .try_for_each(|piece| self.take(piece, out))?,
+        }
+        self.output.flush(out)
+    }
+
+    fn take_round(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        self.sweep()?;
+        let mut batches = self.rounds.begin(self.ctx.task.now_ms());
+        // Batches with dictionaries cannot be concatenated.
+        if let Some(Ok(all)) = (batches.len() > 1).then(|| ChangeBatch::concat(&batches)) {
+            batches = vec![all];
+        }
+        batches.into_iter().try_for_each(|batch| self.take_all(batch, out))?;
+        let read_bytes = self.states.as_mut().map_or(0, |states| std::mem::take(&mut states.read_bytes));
+        (self.rounds.evaluated, self.is_costly) = (read_bytes / ROW_BYTES, read_bytes > 0);
+        self.rounds.end(self.ctx.task.now_ms());
+        Ok(())
+    }
+
     /// Adds the row of an aggregate without keys that has had no input.
     fn push_empty_global(&mut self) -> Result<()> {
         let Some(group) = self.global.take() else { return Ok(()) };
@@ -303,15 +337,28 @@ impl Grouping {
 
 impl Stateful for Grouping {
     fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        self.sweep()?;
-        // Changes stay together, since they may cancel.
-        match self.spec.retracts {
-            true => self.take(batch, out)?,
-            false => pieces(batch, self.spec.keys, &self.groups)
-                .into_iter()
-                .try_for_each(|piece| self.take(piece, out))?,
+        if self.states.is_none() {
+            self.take_all(batch, out)
+        } else if self.rounds.hold(batch, &self.ctx) {
+            self.take_round(out)
+        } else {
+            Ok(())
         }
-        self.output.flush(out)
+    }
+
+    fn release(&mut self) -> Result<bool> {
+        Ok(self.rounds.hasten())
+    }
+
+    fn resume(&mut self, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        if self.next_deadline_ms() <= self.ctx.task.now_ms() {
+            self.take_round(out)?;
+        }
+        Ok(false)
+    }
+
+    fn next_deadline_ms(&self) -> i64 {
+        self.rounds.due_ms().unwrap_or(i64::MAX)
     }
 
     fn begin(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
@@ -324,7 +371,10 @@ impl Stateful for Grouping {
 
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
         let mut row = Vec::new();
+        // No result that waits has an event time.
         if watermark == MAX_WATERMARK {
+            self.release()?;
+            self.resume(out)?;
             self.push_empty_global()?;
         }
         if self.deadlines.load_due(&mut self.groups, watermark)? {
@@ -353,6 +403,7 @@ impl Stateful for Grouping {
     }
 
     fn freeze(&mut self) -> Result<()> {
+        self.rounds.check_empty()?;
         self.sweep()?;
         if self.generation != [0] {
             self.saved.save(&self.generation)?;

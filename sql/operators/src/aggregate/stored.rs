@@ -268,6 +268,8 @@ pub struct Stored {
     /// `None` if no call uses them.
     pages: Option<Pages>,
     next_sweep_ms: i64,
+    /// Of the large states that results have read whole, until the caller takes it.
+    pub read_bytes: usize,
 }
 
 impl Stored {
@@ -285,7 +287,7 @@ impl Stored {
             }
         }
         let pages = calls.0.iter().find_map(|call| call.pages.clone());
-        Ok(Some(Stored { calls, large, apart: Vec::new(), pages, next_sweep_ms: i64::MIN }))
+        Ok(Some(Stored { calls, large, apart: Vec::new(), pages, next_sweep_ms: i64::MIN, read_bytes: 0 }))
     }
 
     /// Deletes the pages of groups that have expired, if that is due. It ends the batch of `groups`.
@@ -378,7 +380,12 @@ impl Stored {
                     .try_for_each(|pages| pages.fit(state, call.aggregate.page_bytes(), (group, own)))?;
                 if state.len() <= INLINE_BYTES_MAX {
                     *apart = None;
-                } else if apart.is_none() {
+                    continue;
+                }
+                if with_results && call.aggregate.page_bytes().is_none() {
+                    self.read_bytes += state.len();
+                }
+                if apart.is_none() {
                     *apart = Some(Self::large_slot(&mut self.large, groups, slot, number, &mut key));
                 }
             }

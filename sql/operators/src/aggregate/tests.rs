@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use flott_dataflow::element::{MAX_WATERMARK, Signal};
+use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_dataflow::harness::memory::MemoryKind;
+use flott_dataflow::stage::Flow;
 use flott_types::Type;
 
 use super::{Call, Combining, Function, Group, Local};
 use crate::rank::driver::{Driver, KINDS, NO_MEMORY, Random};
-use crate::state::Emit;
+use crate::state::{Emit, Ttl};
 use crate::stateful::Spec;
-use crate::testing::batch;
+use crate::testing::{BACKENDS, Driven, batch};
 use crate::window::{Grid, Shift, Sliced};
 
 /// `MIN`, `MAX` and `COUNT(DISTINCT)` of the column after the keys.
@@ -176,4 +177,30 @@ fn batches_with_many_keys_of_a_large_table_lose_no_row() {
     }
     let result = |key| format!("{key} 0 {}", if key < 3 { "11 12" } else { "10 8" });
     assert_eq!(driver.rows(), Vec::from_iter(BTreeSet::from_iter((0..50).map(result))));
+}
+
+#[test]
+fn batches_that_would_each_read_a_large_state_wait_but_not_beyond_a_barrier() {
+    let mut spec = Group { output: vec![Type::BigInt; 2], ..group(1, false) };
+    let function = Function::named("BITMAP_BUILD_CARDINALITY_AGG").unwrap();
+    spec.calls = vec![Call { function, argument_type: Type::Int, ..spec.calls[0].clone() }];
+    let (mut driven, mut values) = (Driven::new(spec, BACKENDS[0], Ttl::default()), 0);
+    let mut push = |driven: &mut Driven, count: i64| {
+        values += count;
+        driven
+            .push(0, &Vec::from_iter((values - count..values).map(|value| format!("+I 1 {}", value * 5000))))
+    };
+    assert_eq!(push(&mut driven, 199_999), ["+I 1 199999"]);
+    assert_eq!(push(&mut driven, 1), ["-U 1 199999", "+U 1 200000"]);
+    assert!(push(&mut driven, 1).is_empty() && push(&mut driven, 1).is_empty());
+    driven.rig.state.begin(1);
+    assert_eq!(driven.signal(Signal::Barrier(Barrier::of_checkpoint(1))), ["-U 1 200000", "+U 1 200002"]);
+
+    assert!(push(&mut driven, 1).is_empty());
+    driven.wait(1000);
+    assert_eq!(driven.rig.poll().unwrap(), Flow::Done);
+    assert_eq!(driven.rig.take(), ["-U 1 200002", "+U 1 200003"]);
+
+    assert!(push(&mut driven, 1).is_empty());
+    assert_eq!(driven.signal(Signal::EndOfInput), ["-U 1 200003", "+U 1 200004"]);
 }

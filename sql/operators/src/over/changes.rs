@@ -20,9 +20,9 @@ use super::directory::Directory;
 use super::entry::{Entries, parts, put_part, take_part};
 use super::keyed::{Header, Keyed};
 use super::partition::Partition;
-use super::rounds::Rounds;
 use super::spec::Over;
 use super::store::{Store, UNPAGED};
+use crate::rounds::Rounds;
 use crate::row::{BATCH_ROWS, Output, is_added};
 use crate::state::{Budget, KeyList, Keys, RowsByKey, Ttl};
 use crate::stateful::Stateful;
@@ -34,9 +34,6 @@ const RESULTS_FACTOR: usize = 16;
 
 /// The values of so many keys are in memory together.
 const PIECE_KEYS: u32 = if cfg!(test) { 3 } else { BATCH_ROWS as u32 };
-
-/// The share of the operator's budget that input may take while it waits for its round.
-const HELD_SHARE: usize = 4;
 
 /// The state of a page that starts beyond the limit. That of an evaluator is longer.
 const BEYOND: &[u8] = &[0];
@@ -373,8 +370,7 @@ impl Revising {
 
 impl Stateful for Revising {
     fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        let spare = self.ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes() / HELD_SHARE);
-        if self.rounds.hold(batch, spare, self.ctx.task.now_ms()) {
+        if self.rounds.hold(batch, &self.ctx) {
             self.begin_round()?;
             self.resume(out)?;
         }
@@ -431,6 +427,7 @@ impl Stateful for Revising {
     }
 
     fn freeze(&mut self) -> Result<()> {
+        self.rounds.check_empty()?;
         self.keyed.freeze()?;
         self.directory.freeze()?;
         self.partition.store.freeze()

@@ -1,10 +1,12 @@
 //! Decides how much input is evaluated together.
 //!
-//! One row can change the results of its whole partition, as with `RANK`. After such a round, input waits until it is
-//! comparable to that work. A backlog then costs a few evaluations of the partition, and not one for each batch.
+//! One row can change the results of its whole partition, as with `RANK`, or have a long list written again. After such a
+//! round, input waits until it is comparable to that work. A backlog then costs a few evaluations, and not one for each batch.
 
 use flott_dataflow::batch::DataBatch;
 use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::context::OperatorContext;
+use flott_schema::{Error, Result};
 
 use crate::row::BATCH_ROWS;
 
@@ -14,7 +16,8 @@ const AMPLIFICATION_MIN: usize = 2;
 /// Input waits about as long as the last round took.
 const ROWS_PER_MS: usize = 2000;
 const WAIT_MS_MAX: i64 = 1000;
-/// Input may take so much of any budget, and never more than the other.
+/// Input may take this share of the operator's budget, within these limits.
+const HELD_SHARE: usize = 4;
 const HELD_BYTES_MIN: usize = if cfg!(test) { 0 } else { 4 << 20 };
 const HELD_BYTES_MAX: usize = 32 << 20;
 
@@ -34,17 +37,32 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// Returns whether a round should begin. `bytes_max` is what the operator can spare.
-    pub fn hold(&mut self, batch: ChangeBatch, bytes_max: usize, now_ms: i64) -> bool {
+    /// Returns whether a round should begin.
+    pub fn hold(&mut self, batch: ChangeBatch, ctx: &OperatorContext) -> bool {
+        let bytes_max = ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes() / HELD_SHARE);
         (self.rows, self.bytes) = (self.rows + batch.len(), self.bytes + batch.weight_bytes());
         self.held.push(batch);
-        self.due_ms.get_or_insert(now_ms + self.wait_ms);
+        self.due_ms.get_or_insert(ctx.task.now_ms() + self.wait_ms);
         self.rows >= self.wanted_rows || self.bytes >= bytes_max.clamp(HELD_BYTES_MIN, HELD_BYTES_MAX)
     }
 
     /// When the held input has waited enough; `None` if there is none.
     pub fn due_ms(&self) -> Option<i64> {
         self.due_ms
+    }
+
+    /// Makes the held input due, and returns whether there is any.
+    pub fn hasten(&mut self) -> bool {
+        self.due_ms.as_mut().map(|due_ms| *due_ms = i64::MIN).is_some()
+    }
+
+    /// A snapshot would lack the held input.
+    pub fn check_empty(&self) -> Result<()> {
+        if self.held.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::internal("a barrier overtook input that waits"))
+        }
     }
 
     pub fn begin(&mut self, now_ms: i64) -> Vec<ChangeBatch> {
