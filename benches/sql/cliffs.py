@@ -10,8 +10,10 @@ import re
 import subprocess
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import pairwise
 from pathlib import Path
 
 from engines import Failure, Flott, Settings
@@ -116,16 +118,21 @@ class Finder:
         flott = replace(self.flott, limit_seconds=max(self.flott.limit_seconds, seconds))
         return max(SECONDS_MIN, flott.run(script, WAYS[way][1])[0].cpu)
 
-    def work(self, query: str, rows: int, way: str) -> int:
-        total = rows
+    def counts(self, query: str, rows: int, way: str) -> dict[str, int]:
+        """The rows of the input, and of each part of the query that can be counted."""
+        counts = {"": rows}
         for part in set(subqueries(query)):
-            try:
+            # It may read an outer query, or take too long.
+            with suppress(Failure):
                 script = f"{tables(self.data, rows, WAYS[way][0])}SELECT COUNT(*) FROM ({part});"
-                total += int(self.flott.run(script, WAYS["batch"][1])[1].split()[-1])
-            except Failure:
-                # It reads an outer query, or takes too long.
-                continue
-        return total
+                counts[part] = int(self.flott.run(script, WAYS["batch"][1])[1].split()[-1])
+        return counts
+
+    def work_growth(self, query: str, way: str) -> float:
+        """Between the largest tables on which the same parts can be counted. Infinite if there are none."""
+        sizes = (self.counts(query, max(10, self.rows // part), way) for part in (1, 10, 100, 1000))
+        growths = (sum(large.values()) / sum(small.values()) for large, small in pairwise(sizes) if large.keys() >= small.keys())
+        return next(growths, float("inf"))
 
     def cliff(self, query: str, way: str) -> str:
         """What is wrong, or nothing."""
@@ -142,9 +149,6 @@ class Finder:
             growth, shown = float("inf"), f"{failure} at {10 * self.rows if small else self.rows} rows"
         if growth <= 10 * GROWTH_MAX:
             return ""
-        # Smaller tables show how the work grows, also where these take too long.
-        work = [self.work(query, self.rows // part, way) for part in (1, 10, 100)]
-        # The work seems to shrink if its rows were too many to count.
-        needed = work[0] / work[1] if work[0] >= work[1] else work[1] / work[2]
+        needed = self.work_growth(query, way)
         is_needed = growth <= needed * GROWTH_MAX or shown and needed > 10 * GROWTH_MAX
         return "" if is_needed else f"{shown or f'the cost grows {growth:.0f} times'}, the work {needed:.0f} times"

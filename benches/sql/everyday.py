@@ -35,6 +35,7 @@ RETAINED = """SELECT CAST(a.ts AS DATE) AS first_day, COUNT(DISTINCT a.k) AS cam
 VALID = """SELECT a.k, b.n FROM t0 a JOIN (SELECT *, LEAD(ts) OVER (PARTITION BY k ORDER BY ts) AS valid_to FROM t1) b
     ON a.k = b.k AND a.ts >= b.ts AND (a.ts < b.valid_to OR b.valid_to IS NULL)"""
 AS_OF = f"SELECT a.k, b.n FROM {PAIRS} WHERE b.ts = (SELECT MAX(ts) FROM t1 c WHERE c.k = b.k AND c.ts <= a.ts)"
+OWN_TOTAL = "SELECT a.n, total FROM t0 a JOIN (SELECT k, {} AS total FROM t0 GROUP BY k) b ON a.k = b.k"
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
 QUERIES = [
@@ -222,4 +223,19 @@ QUERIES = [
     ("hot batch: that retention", "batch", RETAINED),
     ("hot changes: versions with `OR valid_to IS NULL`", "changes", VALID),
     ("hot batch: those versions", "batch", VALID),
+    (
+        "growing: a pattern of three steps whose last never comes",
+        "hot",
+        """SELECT * FROM t0 MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES C.n AS n PATTERN (A X*? B Y*? C)
+            WITHIN INTERVAL '1' DAY DEFINE A AS MOD(A.n, 2) = 0, B AS MOD(B.n, 4) = 1, C AS C.n < 0)""",
+    ),
+    ("growing: each row with its key's first time, with a time to live", "expiring", OWN_TOTAL.format("MIN(ts)")),
+    ("growing: the same with its key's count", "expiring", OWN_TOTAL.format("COUNT(*)")),
+    ("growing: a list for each key", "hot", "SELECT k, CHAR_LENGTH(LISTAGG(s)) AS n FROM t0 GROUP BY k"),
+    (
+        "growing: a roll-up of bitmaps",
+        "even",
+        """SELECT g, BITMAP_OR_CARDINALITY_AGG(b) AS n FROM (SELECT MOD(k, 8) AS g, BITMAP_BUILD_AGG(CAST(n AS INT)) AS b FROM t0 GROUP BY k)
+            GROUP BY g""",
+    ),
 ]
