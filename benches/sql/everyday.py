@@ -229,6 +229,11 @@ QUERIES = [
         """SELECT * FROM t0 MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES C.n AS n PATTERN (A X*? B Y*? C)
             WITHIN INTERVAL '1' DAY DEFINE A AS MOD(A.n, 2) = 0, B AS MOD(B.n, 4) = 1, C AS C.n < 0)""",
     ),
+    (
+        "growing: a pattern with an optional step before its loop",
+        "hot",
+        "SELECT * FROM t0 MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES C.n AS n PATTERN (A B? X*? C) DEFINE C AS C.n < 0)",
+    ),
     ("growing: each row with its key's first time, with a time to live", "expiring", OWN_TOTAL.format("MIN(ts)")),
     ("growing: the same with its key's count", "expiring", OWN_TOTAL.format("COUNT(*)")),
     ("growing: a list for each key", "hot", "SELECT k, CHAR_LENGTH(LISTAGG(s)) AS n FROM t0 GROUP BY k"),

@@ -1,6 +1,7 @@
 //! The followers of a partial match. One that forks shares them with its copy, so a fork does not cost a step for each.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use derive_where::derive_where;
@@ -15,38 +16,42 @@ const GROWTH: usize = 2;
 #[derive_where(Clone)]
 pub(super) struct Segment<F> {
     all: Arc<VecDeque<F>>,
-    /// So many have left, while others share them.
-    skipped: usize,
+    /// Those that have not left. Others may still have the rest.
+    own: Range<usize>,
     /// The state in which they joined. Snapshots do not have it.
     pub state: Option<usize>,
 }
 
 impl<F> Segment<F> {
     fn len(&self) -> usize {
-        self.all.len() - self.skipped
+        self.own.len()
     }
 
     /// It is never empty.
     pub fn first(&self) -> &F {
-        &self.all[self.skipped]
+        &self.all[self.own.start]
     }
 
     pub fn last(&self) -> &F {
-        &self.all[self.all.len() - 1]
+        &self.all[self.own.end - 1]
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &F> {
-        self.all.range(self.skipped..)
+        self.all.range(self.own.clone())
     }
 
     /// Whether it has the very followers of another.
     pub fn includes(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.all, &other.all) && self.skipped <= other.skipped
+        Arc::ptr_eq(&self.all, &other.all)
+            && self.own.start <= other.own.start
+            && self.own.end >= other.own.end
     }
 
     fn unshared(&mut self) -> Option<&mut VecDeque<F>> {
         let all = Arc::get_mut(&mut self.all)?;
-        all.drain(..std::mem::take(&mut self.skipped));
+        all.truncate(self.own.end);
+        all.drain(..self.own.start);
+        self.own = 0..all.len();
         Some(all)
     }
 }
@@ -54,7 +59,7 @@ impl<F> Segment<F> {
 impl<F: Clone> Segment<F> {
     fn to_mut(&mut self) -> &mut VecDeque<F> {
         if self.unshared().is_none() {
-            (self.all, self.skipped) = (Arc::new(self.iter().cloned().collect()), 0);
+            (self.all, self.own) = (Arc::new(self.iter().cloned().collect()), 0..self.len());
         }
         Arc::make_mut(&mut self.all)
     }
@@ -92,11 +97,7 @@ impl<F> Followers<F> {
     /// The first that is not `is_before`.
     pub fn search(&self, is_before: impl Fn(&F) -> bool) -> Option<&F> {
         let segment = self.segments.iter().find(|segment| !is_before(segment.last()))?;
-        segment.all.get(segment.all.partition_point(is_before).max(segment.skipped))
-    }
-
-    pub fn pop_segment_if(&mut self, is_wanted: impl FnOnce(&Segment<F>) -> bool) -> Option<Segment<F>> {
-        self.segments.pop_if(|last| is_wanted(last)).inspect(|last| self.len -= last.len())
+        segment.all.get(segment.all.partition_point(is_before).max(segment.own.start))
     }
 }
 
@@ -104,10 +105,12 @@ impl<F: Clone> Followers<F> {
     pub fn push_back(&mut self, follower: F, state: usize) {
         let state = Some(state);
         self.len += 1;
-        if let Some(all) =
-            self.segments.last_mut().filter(|last| last.state == state).and_then(Segment::unshared)
+        if let Some(last) = self.segments.last_mut().filter(|last| last.state == state)
+            && let Some(all) = last.unshared()
         {
-            return all.push_back(follower);
+            all.push_back(follower);
+            last.own.end += 1;
+            return;
         }
         while let [.., earlier, last] = &self.segments[..]
             && earlier.state == last.state
@@ -115,21 +118,34 @@ impl<F: Clone> Followers<F> {
             && let Some(last) = self.segments.pop()
             && let Some(earlier) = self.segments.last_mut()
         {
+            let more = last.len();
             earlier.to_mut().append(&mut last.into_all());
+            earlier.own.end += more;
         }
-        self.segments.push(Segment { all: Arc::new([follower].into()), skipped: 0, state });
+        self.segments.push(Segment { all: Arc::new([follower].into()), own: 0..1, state });
     }
 
     pub fn pop_front_if(&mut self, is_wanted: impl FnOnce(&F) -> bool) -> Option<F> {
         let segment = self.segments.first_mut().filter(|segment| is_wanted(segment.first()))?;
-        let follower = segment.unshared().and_then(VecDeque::pop_front).unwrap_or_else(|| {
-            segment.skipped += 1;
-            segment.all[segment.skipped - 1].clone()
-        });
+        let follower = match segment.unshared().and_then(VecDeque::pop_front) {
+            Some(follower) => {
+                segment.own.end -= 1;
+                follower
+            }
+            None => segment.all[segment.own.next()?].clone(),
+        };
         self.len -= 1;
         if segment.len() == 0 {
             self.segments.remove(0);
         }
+        Some(follower)
+    }
+
+    pub fn pop_back_if(&mut self, is_wanted: impl FnOnce(&F) -> bool) -> Option<F> {
+        let segment = self.segments.last_mut().filter(|segment| is_wanted(segment.last()))?;
+        let follower = segment.all[segment.own.next_back()?].clone();
+        self.len -= 1;
+        self.segments.pop_if(|segment| segment.len() == 0);
         Some(follower)
     }
 
@@ -154,7 +170,7 @@ impl<'de, F: Deserialize<'de>> Deserialize<'de> for Followers<F> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let all = VecDeque::deserialize(deserializer)?;
         let len = all.len();
-        let segment = (len > 0).then(|| Segment { all: Arc::new(all), skipped: 0, state: None });
+        let segment = (len > 0).then(|| Segment { all: Arc::new(all), own: 0..len, state: None });
         Ok(Followers { segments: Vec::from_iter(segment), len })
     }
 }
@@ -168,11 +184,15 @@ mod tests {
         let (mut queue, mut copies) = (Followers::default(), Vec::new());
         for number in 0..5000 {
             queue.push_back(number, 0);
+            let before = queue.clone();
+            assert_eq!(queue.pop_back_if(|_| true), Some(number));
+            queue.push_back(number, 0);
+            assert_eq!(before.back(), Some(&number));
             if number % 3 == 2 {
                 assert_eq!(queue.pop_front_if(|_| true), Some(number / 3));
             }
             copies.push(queue.clone());
-            assert!(queue.segments().len() <= 14, "{number}");
+            assert!(queue.segments().len() <= 26, "{number}");
         }
         for (number, copy) in copies.into_iter().enumerate().step_by(97) {
             assert_eq!(copy.search(|one| *one < number / 2), Some(&(number / 2)));

@@ -114,8 +114,8 @@ impl<T: Clone + Default> Partial<T> {
         }
         new.retain(|one| !self.beats(one, host));
         let first = new.iter().map(|one| one.position).min().unwrap_or(UNSTARTED);
-        while let Some(segment) = self.followers.pop_segment_if(|last| last.last().0.position >= first) {
-            new.extend(segment.into_all().into_iter().map(|one| self.leader.caught_up(one, host)));
+        while let Some(last) = self.followers.pop_back_if(|(last, _)| last.position >= first) {
+            new.push(self.leader.caught_up(last, host));
         }
         new.sort_by(|one, other| order(one, other, host));
         new.dedup_by_key(|one| one.position);
