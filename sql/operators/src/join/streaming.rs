@@ -296,13 +296,18 @@ impl Joining {
         }
         let probed: Vec<u32> = own.keys().slots().filter(|slot| is_probed[*slot as usize]).collect();
         let mut probed = Vec::from_iter(probed.iter().copied().zip(other.find(own.keys(), &probed)?));
-        let may_skip = self.defers && spec.retracts[side] && amended.is_none() && spec.set != Some(side);
+        // Changes that have waited may be the renewal that is due.
+        let may_skip = self.defers
+            && !self.has_waited
+            && spec.retracts[side]
+            && amended.is_none()
+            && spec.set != Some(side);
         let renewing = match may_skip && spec.semi.is_none() && !spec.shape.outer[side] {
             true => self.take_renewals((side, &slots), &mut changes, &mut probed),
             false => Vec::new(),
         };
         // A search meets few of the partners.
-        if may_skip && self.searches[1 - side].is_none() && !self.has_waited {
+        if may_skip && self.searches[1 - side].is_none() {
             self.defer((side, &batch, &slots), &mut changes, &mut probed);
         }
         if !renewing.is_empty() {

@@ -451,3 +451,18 @@ fn an_update_that_changes_nothing_renews_its_row_and_seldom_repeats_its_pairs() 
     assert!(after(&mut driven, 0, &same) > 0);
     assert!(after(&mut driven, 0, &["-U 1 0 7", "+U 1 0 8"]) + driven.signal(Signal::EndOfInput).len() >= 4);
 }
+
+#[test]
+fn a_renewal_that_waits_still_repeats_its_pairs() {
+    let spec = StreamingJoin {
+        deferral: Deferral::Always,
+        cancels: true,
+        has_shortest_ttl: true,
+        ..join([false; 2], [false, true], None)
+    };
+    let mut driven = Driven::new(spec, BACKENDS[0], Ttl([1600; 2]));
+    driven.push(1, &["+I 1 0 7"]);
+    driven.push(0, &Vec::from_iter((0..10).map(|value| format!("+I 1 0 {value}"))));
+    assert!(driven.push(1, &["-U 1 0 7", "+U 1 0 7"]).is_empty());
+    assert_eq!(driven.signal(Signal::EndOfInput).len(), 20);
+}

@@ -17,6 +17,9 @@ use super::plan::Plan;
 use crate::exprs::may_fail_in_passing;
 use crate::former::Feature;
 
+/// An update that waits does not renew its row. With a shorter time to live, that delay would matter.
+const DEFERRING_TTL_MS_MIN: i64 = 600_000;
+
 /// What dropped changes mean to a reader of a node. Of several readers, the last in this order decides.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Reader {
@@ -72,7 +75,9 @@ impl Plan {
 
     /// For each node, when it and all later ones can bear that changes come late, and out of order between keys.
     pub(super) fn deferrals(&self) -> Vec<Deferral> {
-        if !self.may_skip_states() {
+        if !self.may_skip_states()
+            || self.shortest_ttl_ms().is_some_and(|ttl_ms| ttl_ms < DEFERRING_TTL_MS_MIN)
+        {
             return vec![Deferral::Never; self.nodes.len()];
         }
         let is_bounded = self.nodes.iter().all(|(node, _)| node.is_bounded);
