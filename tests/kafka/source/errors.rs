@@ -82,6 +82,28 @@ fn a_topic_that_is_deleted_while_it_is_read() {
 }
 
 #[test]
+fn a_topic_that_is_created_again_is_read_from_its_beginning() {
+    let Some(broker) = broker() else { return };
+    let topic = filled(broker, 1, &numbers(0..3));
+    let mut script = crate::servers::sql::Script::start(&format!(
+        "CREATE TABLE t (n STRING) WITH ('connector' = 'kafka', 'topic' = '{topic}', 'format' = 'csv',
+           'properties.bootstrap.servers' = '{}', 'scan.startup.mode' = 'earliest-offset');
+         CREATE TABLE shown (n STRING) WITH ('connector' = 'print'); INSERT INTO shown SELECT n FROM t",
+        broker.address
+    ));
+    script.wait_for_lines(3);
+    script.wait_for_checkpoint();
+    script.kill();
+    broker.delete(&topic);
+    broker.create(&topic, 1);
+    broker.wait_for_leaders(&topic, true);
+    broker.send(&topic, 0, numbers(10..15));
+    script.restore();
+    assert_eq!(script.wait_for_lines(5), Vec::from_iter((10..15).map(|n| format!("+I[record {n}]"))));
+    assert!(script.stderr().contains("was deleted and created again"), "{}", script.stderr());
+}
+
+#[test]
 fn records_that_are_gone() {
     let Some(broker) = broker() else { return };
     let topic = filled(broker, 1, &numbers(0..10));

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     fn of(partition: i32, next: i64) -> KafkaSplit {
-        KafkaSplit { partition: ("a", partition).into(), next, stop: None }
+        KafkaSplit::new(("a", partition).into(), next, None)
     }
 
     fn at(next: i64) -> KafkaSplit {

@@ -14,8 +14,7 @@ use super::settings::Settings;
 use super::split::{KafkaSplit, TopicPartition, id_of};
 use super::topics::Subscription;
 
-/// The state's format version, written as a prefix. Bump it when splits change, since the state includes
-/// them.
+/// The state's format version, written as a prefix.
 const VERSION: u8 = 1;
 
 /// The checkpointed state.
@@ -26,7 +25,24 @@ struct State {
     /// All partitions that were ever found.
     seen: BTreeSet<TopicPartition>,
     /// Unassigned splits.
+    #[serde(with = "offsets")]
     waiting: Vec<KafkaSplit>,
+}
+
+/// The state's splits have no topic ids, so that earlier versions can read it.
+mod offsets {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::KafkaSplit;
+
+    pub fn serialize<S: Serializer>(splits: &[KafkaSplit], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(splits.iter().map(|split| (&split.partition, split.next, split.stop)))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<KafkaSplit>, D::Error> {
+        let all = Vec::<(_, _, _)>::deserialize(deserializer)?;
+        Ok(all.into_iter().map(|(partition, next, stop)| KafkaSplit::new(partition, next, stop)).collect())
+    }
 }
 
 /// Discovers partitions and assigns them to readers.

@@ -5,6 +5,7 @@ use flott_dataflow::source::{Source, SourceReader};
 
 use super::*;
 use crate::frozen_tests::{self as frozen, check_item};
+use crate::source::split::TopicId;
 use crate::source::{KafkaSource, KafkaSourceBuilder, OffsetsInitializer, from_fn};
 
 fn source(topics: &[&str]) -> KafkaSourceBuilder {
@@ -16,7 +17,7 @@ fn enumerator(builder: KafkaSourceBuilder) -> KafkaEnumerator {
 }
 
 fn split(topic: &str, partition: i32, next: i64) -> KafkaSplit {
-    KafkaSplit { partition: (topic, partition).into(), next, stop: None }
+    KafkaSplit::new((topic, partition).into(), next, None)
 }
 
 fn assign(enumerator: &mut KafkaEnumerator, readers: &[u32]) -> Vec<Assigned<KafkaSplit>> {
@@ -109,7 +110,10 @@ fn partitions_are_looked_for_as_configured() {
 
 #[test]
 fn what_the_source_leaves_in_checkpoints_is_read_for_ever() {
-    check_item("split", &KafkaSplit { stop: Some(5000), ..split("orders", 3, 4711) });
+    // The engine adds the last field to the items of the first version.
+    let first = KafkaSplit { stop: Some(5000), ..split("orders", 3, 4711) };
+    assert_eq!(decode_value::<KafkaSplit>(&[frozen::stored("split.v1"), vec![0]].concat()).unwrap(), first);
+    check_item("split-with-id", &KafkaSplit { topic_id: Some(TopicId { cluster: 7, topic: 9 }), ..first });
     let mut enumerator = enumerator(source(&["orders"]));
     let sample = frozen::stored("enumerator.v1");
     enumerator.restore(&sample).unwrap();

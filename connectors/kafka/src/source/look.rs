@@ -135,7 +135,7 @@ impl Round<'_> {
         Ok(partitions
             .into_iter()
             .zip(positions)
-            .map(|(partition, (next, stop))| KafkaSplit { partition, next, stop })
+            .map(|(partition, (next, stop))| KafkaSplit::new(partition, next, stop))
             .collect())
     }
 

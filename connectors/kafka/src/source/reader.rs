@@ -23,7 +23,7 @@ use super::group::Group;
 use super::progress::Progress;
 use super::settings::Settings;
 use super::split::{END, KafkaSplit, TopicPartition, id_of};
-use super::trouble::{Skipped, gone, reject, reset};
+use super::trouble::{Skipped, gone, recreated, reject, reset};
 use crate::client::Doing;
 use crate::client::errors::explain;
 use crate::records::Chunk;
@@ -160,6 +160,13 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         self.chunk.take_if(|(of, _)| *of == id);
     }
 
+    /// For a partition whose position has changed.
+    fn fetch_anew(&mut self, id: SplitId) {
+        self.splits.entry(id).and_modify(|open| open.is_fetched = false);
+        self.stop_fetching(id);
+        self.added.push(id);
+    }
+
     /// Applies the start offsets that had to be looked up.
     fn take_ends(&mut self, cx: &mut Context<'_>) -> Result<()> {
         let mut begun = Vec::new();
@@ -195,11 +202,15 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         let split = &mut open.split;
         match news {
             News::Records(chunk) => self.chunk = Some((id, chunk)),
+            News::Topic(new) => {
+                if split.topic_id.replace(new).is_some_and(|old| new.replaces(old)) {
+                    recreated(split, self.settings.starting.reset())?;
+                    self.fetch_anew(id);
+                }
+            }
             News::Lost(lost) => {
                 reset(split, self.settings.starting.reset(), lost)?;
-                open.is_fetched = false;
-                self.stop_fetching(id);
-                self.added.push(id);
+                self.fetch_anew(id);
             }
             News::Gone => gone(split, &self.settings)?,
             News::Failed(code, text) => {

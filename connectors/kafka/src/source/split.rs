@@ -34,8 +34,22 @@ impl fmt::Display for TopicPartition {
     }
 }
 
-/// A partition and its offsets, stored in checkpoints. Adding a field requires a new version of the
-/// enumerator's state.
+/// Tells a topic from an earlier one of its name. Brokers before 2.8 have none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TopicId {
+    /// A hash of the cluster's id.
+    pub cluster: u64,
+    pub topic: u128,
+}
+
+impl TopicId {
+    /// A topic in another cluster may be a mirror with the same offsets.
+    pub fn replaces(self, earlier: TopicId) -> bool {
+        self.cluster == earlier.cluster && self.topic != earlier.topic
+    }
+}
+
+/// A partition and its offsets, stored in checkpoints.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KafkaSplit {
@@ -45,6 +59,8 @@ pub struct KafkaSplit {
     pub next: i64,
     /// The exclusive stopping offset.
     pub stop: Option<i64>,
+    /// That of the topic whose offsets these are, once a reader has asked for it.
+    pub(super) topic_id: Option<TopicId>,
 }
 
 /// The Kafka protocol's sentinel for the earliest offset.
@@ -53,6 +69,10 @@ pub const BEGINNING: i64 = -2;
 pub const END: i64 = -1;
 
 impl KafkaSplit {
+    pub(super) fn new(partition: TopicPartition, next: i64, stop: Option<i64>) -> Self {
+        KafkaSplit { partition, next, stop, topic_id: None }
+    }
+
     /// Whether there is nothing left to read.
     pub fn is_read(&self) -> bool {
         self.stop.is_some_and(|stop| self.next >= stop)

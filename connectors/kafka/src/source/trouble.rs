@@ -27,6 +27,19 @@ pub(super) fn gone(split: &KafkaSplit, settings: &Settings) -> Result<()> {
     Err(explain(Doing::Reading, &what, Code::Broker(ResponseError::UnknownTopicOrPartition), ""))
 }
 
+/// Handles a split whose topic has been deleted and created again. None of the new records has been read.
+pub(super) fn recreated(split: &mut KafkaSplit, strategy: OffsetResetStrategy) -> Result<()> {
+    let what = format!("the topic of {} was deleted and created again", split.partition);
+    if strategy == OffsetResetStrategy::None {
+        return Err(Error::configuration(format!("{what}, so offset {} is of other records", split.next)).with_remedy(
+            "start the job without its checkpoint, or with the earliest offsets as its start ('scan.startup.mode' = 'earliest-offset')",
+        ));
+    }
+    warn!("{what}; reading resumes at the earliest offset");
+    split.next = BEGINNING;
+    Ok(())
+}
+
 /// Handles a split whose next record is gone.
 pub(super) fn reset(split: &mut KafkaSplit, strategy: OffsetResetStrategy, lost: Lost) -> Result<()> {
     if let Lost::BehindLeader(end) = lost
@@ -93,7 +106,7 @@ mod tests {
 
     #[test]
     fn reading_goes_on_where_a_new_leader_differs_and_not_at_the_beginning() {
-        let at = || KafkaSplit { partition: ("a", 0).into(), next: 120, stop: None };
+        let at = || KafkaSplit::new(("a", 0).into(), 120, None);
         let next = |strategy, lost| {
             let mut split = at();
             reset(&mut split, strategy, lost).map(|()| split.next)

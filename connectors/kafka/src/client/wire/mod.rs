@@ -32,7 +32,7 @@ const ATTEMPT: Duration = Duration::from_secs(10);
 /// Backoff between attempts.
 const PAUSE: Duration = Duration::from_millis(30);
 /// The newest Metadata version that identifies topics by name.
-const METADATA: i16 = 9;
+const METADATA: i16 = 12;
 /// The first Metadata version that can forbid the creation of topics.
 const METADATA_MIN: i16 = 4;
 /// An attempt's time is divided among at most this many brokers, so that each has enough for TLS and login.

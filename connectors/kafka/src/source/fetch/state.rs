@@ -10,7 +10,7 @@ use kafka_protocol::ResponseError;
 
 use crate::client::errors::Code;
 use crate::records::{Chunk, Damage, Read};
-use crate::source::split::{END, TopicPartition};
+use crate::source::split::{END, TopicId, TopicPartition};
 
 /// The first delay after a transient failure.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -33,10 +33,12 @@ pub struct Limits {
     pub propagation: Duration,
 }
 
-/// A partition event for the reader. Any event but records stops fetching until the partition is reassigned.
+/// A partition event for the reader. Any event but records and the topic stops fetching until the partition is reassigned.
 #[derive(Debug)]
 pub enum News {
     Records(Chunk),
+    /// The following events are of this topic.
+    Topic(TopicId),
     /// The next record is gone.
     Lost(Lost),
     /// The partition is gone.
@@ -61,6 +63,7 @@ struct Partition {
     assigned: Instant,
     place: TopicPartition,
     next: i64,
+    topic_id: Option<TopicId>,
     /// The leader epoch of the last batch.
     epoch: Option<i32>,
     /// Broker and epoch.
@@ -119,6 +122,7 @@ pub struct Fetched {
 /// A topic's leaders: partition number, broker and epoch.
 pub struct Topic {
     pub name: Arc<str>,
+    pub id: Option<TopicId>,
     pub code: i16,
     pub partitions: Vec<(i32, Option<(i32, i32)>)>,
 }
@@ -156,6 +160,7 @@ impl State {
             assigned: now,
             place,
             next,
+            topic_id: None,
             epoch: None,
             leader: None,
             follower: None,
@@ -222,6 +227,9 @@ impl State {
             let known = topic.partitions.iter().find(|(number, _)| *number == partition.place.partition);
             let news = match (ResponseError::try_from_code(topic.code), known) {
                 (None, Some((_, leader))) => {
+                    if let Some(id) = topic.id.filter(|id| partition.topic_id.replace(*id) != Some(*id)) {
+                        self.news.push_back((*split, News::Topic(id)));
+                    }
                     partition.leader = leader.filter(|(broker, _)| self.brokers.contains_key(broker));
                     partition.unknown_since = None;
                     if partition.leader.is_none() {

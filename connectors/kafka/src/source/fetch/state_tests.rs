@@ -26,7 +26,7 @@ impl World {
         assert_eq!(self.state.to_find(self.now), Ok(BTreeSet::from(["orders".into()])));
         let partitions = if code == 0 { vec![(0, leader)] } else { Vec::new() };
         let brokers = (1..3).map(|id| (id, format!("broker-{id}:9092"))).collect();
-        self.state.found(brokers, &[Topic { name: "orders".into(), code, partitions }], self.now);
+        self.state.found(brokers, &[Topic { name: "orders".into(), id: None, code, partitions }], self.now);
     }
 
     fn wanted(&mut self, broker: i32) -> Want {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
+use flott_dataflow::key::stable_hash;
 use flott_dataflow::source::SplitId;
 use flott_schema::{Error, ErrorKind, Result};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -19,7 +20,7 @@ use super::state::{Fetched, Limits, News, State, Todo, Topic, Want};
 use crate::client::wire::{Cluster, Connection, Security, address, topic_name};
 use crate::client::{ClientConfig, Complaints, Doing, number, start};
 use crate::records::Chunk;
-use crate::source::split::TopicPartition;
+use crate::source::split::{TopicId, TopicPartition};
 
 /// The newest versions that identify topics by name.
 const FETCH: i16 = 12;
@@ -218,6 +219,7 @@ impl FetcherShared {
             complaints.is_over(&self.settings.brokers);
             let brokers =
                 answer.brokers.iter().map(|broker| (broker.node_id.0, address(&broker.host, broker.port)));
+            let cluster = stable_hash(&answer.cluster_id.as_ref().map_or("", |id| id.as_str()));
             let topics: Vec<_> = answer
                 .topics
                 .iter()
@@ -229,6 +231,8 @@ impl FetcherShared {
                     });
                     Some(Topic {
                         name: name.0.as_str().into(),
+                        id: (!topic.topic_id.is_nil())
+                            .then(|| TopicId { cluster, topic: topic.topic_id.as_u128() }),
                         code: if topic.partitions.is_empty() { topic.error_code } else { 0 },
                         partitions: partitions.collect(),
                     })
