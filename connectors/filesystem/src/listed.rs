@@ -338,6 +338,9 @@ impl SplitEnumerator for Enumerator {
         self.state = decode_value(state)?;
         // Only a stream keeps the partitions that it has begun.
         let (was_stream, has_begun) = (!self.state.seen.is_empty(), self.state.cutter.is_some());
+        // A stream that has found nothing has yet to list what has come since.
+        self.state.has_listed &=
+            has_begun || !self.state.partitions.is_empty() || !self.state.files.is_empty();
         let change = match self.source.follow {
             Follow::No if was_stream => "a stream, and would now end without the data that has come since",
             Follow::Partitions(_) | Follow::Files(_) if has_begun && !was_stream => {

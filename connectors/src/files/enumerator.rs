@@ -1,7 +1,6 @@
 //! Assigns file splits, once or continuously.
 
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -10,10 +9,11 @@ use tokio::time::Instant;
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::notices;
 use flott_dataflow::source::{Assignment, Backlog, SplitEnumerator};
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 
 use super::compression::Compression;
 use super::listing::{FileEntry, FolderFilter, list, sort};
+use super::seen::Seen;
 use super::split::{FileSplit, SplitCutter};
 
 /// The enumerator of files under one path.
@@ -38,10 +38,6 @@ struct Watch {
     interval: Duration,
     due: Instant,
 }
-
-/// Length and modification time of listed files; deleted files are dropped.
-#[derive(Default)]
-struct Seen(HashMap<PathBuf, (u64, u128)>);
 
 impl FileEnumerator {
     /// Lists `root`. With an interval, lists it periodically and assigns new or changed files.
@@ -77,7 +73,7 @@ impl FileEnumerator {
             has_told: false,
         };
         if enumerator.watch.is_none() {
-            let files = enumerator.new_files()?;
+            let files = enumerator.list()?;
             enumerator.begin(files);
         }
         Ok(enumerator)
@@ -90,7 +86,7 @@ impl FileEnumerator {
 
     fn new_files(&mut self) -> Result<Vec<FileEntry>> {
         let listed = self.list()?;
-        Ok(self.seen.new_files(listed, |folder| self.folders.reaches(&self.root, folder)))
+        Ok(self.seen.new_files(listed, &self.root, &self.folders))
     }
 
     /// Lists the current files. Reports skipped files once.
@@ -115,7 +111,7 @@ impl FileEnumerator {
 
     /// The state in [`SplitEnumerator::snapshot`]; the format is frozen.
     fn state(&self) -> FileEnumeratorState {
-        let marker = (self.watch.is_some() == self.seen.0.is_empty()).then(FileEnumeratorState::marker);
+        let marker = (self.watch.is_some() && self.seen.0.is_empty()).then(FileEnumeratorState::marker);
         let seen = self.seen.0.iter().map(|(path, (length, modified_ns))| FileEntry {
             path: path.clone(),
             length: *length,
@@ -144,43 +140,21 @@ fn with_content(files: &[FileEntry]) -> usize {
     files.iter().filter(|file| file.length > 0).count()
 }
 
-/// The unassigned input, and the known files.
+/// The unassigned input, and the known files of a watched folder.
 #[derive(Serialize, Deserialize)]
 struct FileEnumeratorState {
     /// The unassigned rest of the current file.
     cutter: Option<SplitCutter>,
     /// Files that are listed but not started.
     files: Vec<FileEntry>,
-    /// Files that are assigned or in `files`, as they were listed. A [`Self::marker`] may follow.
+    /// Files of a watched folder that are assigned or in `files`, as they were listed, or else a [`Self::marker`].
     seen: Vec<FileEntry>,
 }
 
 impl FileEnumeratorState {
-    /// Without it, a folder was watched if it has seen files. Earlier versions kept them only then. It says the opposite.
+    /// Tells a watched folder without files from one that is listed once.
     fn marker() -> FileEntry {
         FileEntry { path: PathBuf::new(), length: 0, modified_ns: 0 }
-    }
-}
-
-impl Seen {
-    fn new_files(&mut self, listed: Vec<FileEntry>, is_listed: impl Fn(&Path) -> bool) -> Vec<FileEntry> {
-        let mut known = std::mem::take(&mut self.0);
-        let mut new = Vec::new();
-        for entry in listed {
-            let state = (entry.length, entry.modified_ns);
-            if known.remove(&entry.path) != Some(state) {
-                new.push(entry.clone());
-            }
-            self.0.insert(entry.path, state);
-        }
-        // A run without the filter must not read these again.
-        let mut folders = HashMap::new();
-        known.retain(|path, _| {
-            let folder = path.parent().unwrap_or(path);
-            !*folders.entry(folder.to_path_buf()).or_insert_with(|| is_listed(folder))
-        });
-        self.0.extend(known);
-        new
     }
 }
 
@@ -224,8 +198,21 @@ impl SplitEnumerator for FileEnumerator {
 
     fn restore(&mut self, state: &[u8]) -> Result<()> {
         let FileEnumeratorState { cutter, mut files, mut seen } = decode_value(state)?;
-        let is_marked = seen.pop_if(|last| *last == FileEnumeratorState::marker()).is_some();
-        let was_watched = is_marked == seen.is_empty();
+        let was_watched = !seen.is_empty();
+        seen.retain(|entry| *entry != FileEnumeratorState::marker());
+        if !was_watched && self.watch.is_some() {
+            // Earlier versions wrote no marker. Then a file that was begun and is not seen has been deleted.
+            if let Some(cutter) = &cutter
+                && (!files.is_empty() || self.list()?.contains(cutter.entry()))
+            {
+                return Err(Error::configuration(format!(
+                    "in the snapshot, '{}' is not monitored, so its files would be read again",
+                    self.root.display()
+                ))
+                .with_remedy("remove 'source.monitor-interval', or start without the snapshot"));
+            }
+            files.clear();
+        }
         // Older snapshots have them in the order of their bytes.
         sort(&mut files);
         let is_one_file =
@@ -235,6 +222,7 @@ impl SplitEnumerator for FileEnumerator {
         if was_watched && self.watch.is_none() {
             // The scan must not end without the files that have come since.
             files.extend(self.new_files()?);
+            self.seen = Seen::default();
         }
         self.backlog.is_ordered = is_one_file && with_content(&files) + usize::from(cutter.is_some()) <= 1;
         (self.cutter, self.files) = (cutter, files.into_iter());
@@ -292,20 +280,47 @@ mod tests {
         }
     }
 
-    #[test]
-    fn each_file_is_read_once_if_a_restore_starts_or_ends_the_watch() {
-        let (folder, mut state) = (tempfile::tempdir().unwrap(), None::<Vec<u8>>);
-        // A scan that ends keeps to the files of its start.
-        let runs =
-            [(true, "", ""), (false, "a", "a"), (false, "b", ""), (true, "c", "bc"), (false, "d", "d")];
-        for (is_watched, added, read) in runs {
-            added.chars().for_each(|name| std::fs::write(folder.path().join(name.to_string()), "x").unwrap());
-            let interval = is_watched.then_some(Duration::from_secs(600));
-            let mut enumerator = FileEnumerator::new(folder.path().into(), None, None, interval).unwrap();
-            state.iter().for_each(|state| enumerator.restore(state).unwrap());
-            assert_eq!(names(&mut enumerator).concat(), read);
-            state = Some(enumerator.snapshot().unwrap());
+    /// Restores a state, and returns the files that are then read. The state moves on.
+    fn resume(root: &std::path::Path, is_watched: bool, state: &mut Vec<u8>) -> Result<String> {
+        let interval = is_watched.then_some(Duration::from_secs(600));
+        let mut enumerator = FileEnumerator::new(root.into(), None, None, interval)?;
+        if !state.is_empty() {
+            enumerator.restore(state)?;
         }
+        let read = names(&mut enumerator).concat();
+        *state = enumerator.snapshot()?;
+        Ok(read)
+    }
+
+    #[test]
+    fn a_restore_may_end_the_watch_but_not_begin_it() {
+        let (folder, mut state) = (tempfile::tempdir().unwrap(), Vec::new());
+        // A scan that ends keeps to the files of its start.
+        for (is_watched, added, read) in [(true, "", ""), (false, "a", "a"), (false, "b", "")] {
+            added.chars().for_each(|name| std::fs::write(folder.path().join(name.to_string()), "x").unwrap());
+            assert_eq!(resume(folder.path(), is_watched, &mut state).unwrap(), read);
+        }
+        assert!(
+            resume(folder.path(), true, &mut state).unwrap_err().to_string().contains("is not monitored")
+        );
+    }
+
+    #[test]
+    fn a_watched_folder_may_move_and_be_empty_for_a_while() {
+        let (folder, mut state) = (tempfile::tempdir().unwrap(), Vec::new());
+        let [first, second, away] = ["first", "second", "away"].map(|name| folder.path().join(name));
+        std::fs::create_dir_all(first.join("day")).unwrap();
+        std::fs::write(first.join("day/a"), "x").unwrap();
+        assert_eq!(resume(&first, true, &mut state).unwrap(), "day/a");
+        std::fs::rename(&first, &second).unwrap();
+        std::fs::write(second.join("b"), "x").unwrap();
+        assert_eq!(resume(&second, true, &mut state).unwrap(), "b");
+        // As a volume that is not mounted.
+        std::fs::rename(&second, &away).unwrap();
+        std::fs::create_dir(&second).unwrap();
+        assert_eq!(resume(&second, true, &mut state).unwrap(), "");
+        std::fs::rename(&away, &second).unwrap();
+        assert_eq!(resume(&second, true, &mut state).unwrap(), "");
     }
 
     #[test]

@@ -62,6 +62,12 @@ impl FolderFilter {
             .is_none_or(|(is_wanted, below)| is_wanted(below))
     }
 
+    pub(super) fn takes_file(&self, root: &Path, file: &Path) -> bool {
+        self.files
+            .as_ref()
+            .is_none_or(|is_wanted| file.strip_prefix(root).is_ok_and(|below| is_wanted(below)))
+    }
+
     /// Whether a listing of `root` gets to this folder.
     pub(super) fn reaches(&self, root: &Path, folder: &Path) -> bool {
         folder.ancestors().take_while(|above| *above != root).all(|above| self.takes(root, above))
@@ -147,9 +153,7 @@ pub fn list(root: &Path, folders: &FolderFilter) -> Result<Listing> {
         return Err(Error::configuration(format!("'{}' is neither a file nor a folder", root.display())));
     }
     list_folder(root, 0, &|folder| folders.takes(root, folder), &mut listing)?;
-    if let Some(is_wanted) = &folders.files {
-        listing.files.retain(|file| file.path.strip_prefix(root).is_ok_and(|below| is_wanted(below)));
-    }
+    listing.files.retain(|file| folders.takes_file(root, &file.path));
     sort(&mut listing.files);
     Ok(listing)
 }

@@ -24,6 +24,7 @@ mod listing;
 mod open_split;
 mod reader;
 mod sample;
+mod seen;
 mod source;
 mod split;
 #[cfg(test)]

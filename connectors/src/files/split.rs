@@ -45,6 +45,10 @@ pub struct SplitCutter {
 }
 
 impl SplitCutter {
+    pub(super) fn entry(&self) -> &FileEntry {
+        &self.entry
+    }
+
     /// Splits `entry`.
     pub fn new(entry: FileEntry, compression: Compression, split_bytes: Option<u64>) -> Self {
         let step = match (compression, split_bytes) {
