@@ -31,6 +31,11 @@ impl Session {
         decoders.extend(Decoder::new(&Kind::Int(8), &Type::BigInt, ZoneId::UTC));
         list.push("k.place - 1".into());
         let (keys, matches) = self.keys(key, keys, false)?;
+        // The server expects so many rows of a range that it would compile each statement.
+        if !self.is_without_jit && matches.contains(" BETWEEN ") && self.connection.version() >= 11 {
+            self.connection.set(&[("jit", "off")])?;
+            self.is_without_jit = true;
+        }
         let sql = format!("SELECT {} FROM {keys} JOIN {from} ON {matches}", list.join(", "));
         let types = binary_types(fields, &decoders);
         let parameters: Vec<_> = self.buffers.iter().map(|text| Parameter::Text(text)).collect();

@@ -21,6 +21,7 @@ pub struct Session {
     /// The type modifiers that written columns first had, by the query that describes them.
     pub modifiers: HashMap<String, Vec<i32>>,
     pub trusts_columns: bool,
+    pub is_without_jit: bool,
 }
 
 impl Session {
@@ -32,6 +33,7 @@ impl Session {
             takes_copy: None,
             modifiers: HashMap::new(),
             trusts_columns: false,
+            is_without_jit: false,
         }
     }
 }
