@@ -128,3 +128,16 @@ fn a_job_whose_input_gets_an_end_commits_what_it_holds() {
         assert_eq!(super::result(&db), wanted);
     }
 }
+
+#[test]
+fn a_restore_warns_of_a_sink_that_names_another_table() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("CREATE TABLE other (LIKE result INCLUDING ALL); INSERT INTO t VALUES (1, 1, 1)");
+    let job = keeping(&db, "SELECT id, v FROM t");
+    let mut script = Script::start(&job);
+    script.eventually(|_| result(&db), ["1|1"]);
+    script.wait_for_checkpoint();
+    script.restore_as(&job.replace(&db.jdbc("result"), &db.jdbc("other")));
+    script.eventually(|script| script.stderr().contains("lacks the rows from before the snapshot"), true);
+}

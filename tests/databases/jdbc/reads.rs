@@ -74,6 +74,27 @@ fn split_scans_read_each_row_once() {
 }
 
 #[test]
+fn the_position_of_a_scan_is_not_applied_to_another_table() {
+    let Some(db) = database::postgres() else { return };
+    db.run("CREATE VIEW slow AS SELECT 1 AS n FROM pg_sleep(30); CREATE TABLE other (n int)");
+    let job = |table: &str| {
+        format!(
+            "CREATE TABLE t (n INT) WITH ({}); CREATE TABLE shown (n INT) WITH ('connector' = 'print');
+             INSERT INTO shown SELECT n FROM t",
+            db.jdbc(table)
+        )
+    };
+    let mut script = Script::start(&job("slow"));
+    script.wait_for_checkpoint();
+    script.restore_as(&job("other"));
+    let ended = script.wait();
+    assert!(
+        ended.code != Some(0) && ended.stderr.contains("is read from the position in the former"),
+        "{ended:?}"
+    );
+}
+
+#[test]
 fn filters_reach_the_server_and_lose_no_row() {
     let Some(db) = database::postgres() else { return };
     // The last row fails any query that reads it.

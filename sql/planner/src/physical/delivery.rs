@@ -128,16 +128,17 @@ impl Plan {
             matches!(node.step, Step::Sink(_)) && node.is_bounded && endless.contains(&self.uids[*at])
         };
         let sinks = Vec::from_iter((0..self.nodes.len()).filter(has_end));
-        let mut routes = |is_bounded: bool| {
-            sinks.iter().for_each(|at| self.nodes[*at].0.is_bounded = is_bounded);
-            let route = |at: &usize| match &self.nodes[*at].0.step {
-                Step::Sink(sink) => Some(discriminant(&self.route(*at, sink))),
+        let routes = |plan: &Self| {
+            let route = |at: &usize| match &plan.nodes[*at].0.step {
+                Step::Sink(sink) => Some(discriminant(&plan.route(*at, sink))),
                 _ => None,
             };
             Vec::from_iter(sinks.iter().map(route))
         };
-        if routes(true) == routes(false) {
-            routes(true);
+        let with_end = routes(self);
+        sinks.iter().for_each(|at| self.nodes[*at].0.is_bounded = false);
+        if routes(self) == with_end {
+            sinks.iter().for_each(|at| self.nodes[*at].0.is_bounded = true);
         }
     }
 

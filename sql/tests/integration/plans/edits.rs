@@ -234,7 +234,7 @@ fn aggregates_may_be_added_removed_reordered_and_changed() {
 }
 
 #[test]
-fn a_scan_that_has_finished_cannot_become_endless() {
+fn a_scan_that_has_finished_cannot_become_endless_and_reads_no_other_files() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("1.csv"), "1\n").unwrap();
     let script = |options: &str| {
@@ -248,4 +248,8 @@ fn a_scan_that_has_finished_cannot_become_endless() {
     let job = Killed::when(&script(""), |manifest| manifest.tasks.iter().any(|task| task.finished));
     let monitored = script(", 'source.monitor-interval' = '1 s'");
     check(&job.path, &monitored, &["refused .. it had reached its end"]).unwrap();
+    let path = folder.path().display().to_string();
+    check(&job.path, &script("").replace(&path, &format!("file://{path}/")), &[]).unwrap();
+    let other = script("").replace(&path, &format!("{path}/1.csv"));
+    check(&job.path, &other, &["kept .. table 'f' name other data, which is not read"]).unwrap();
 }

@@ -32,6 +32,9 @@ pub struct StoredPlan {
     pub(super) writers: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) slots: BTreeMap<usize, Slots>,
+    /// See [`Plan::places`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) places: BTreeMap<String, u16>,
 }
 
 impl StoredPlan {
@@ -148,6 +151,7 @@ impl Plan {
             guards: self.guards.clone(),
             slots: self.slots.clone(),
             writers: self.all_writers(&[]),
+            places: self.places(),
         };
         (plan, tables)
     }

@@ -5,6 +5,7 @@ mod bytes;
 mod compare;
 mod form;
 mod holder;
+mod places;
 mod shipped;
 mod structure;
 mod tables;

@@ -12,8 +12,8 @@ use crate::physical::node::Step;
 use crate::physical::plan::{Plan, describe};
 use crate::physical::slots::Slots;
 
-const ACCEPT: &str = "SET 'table.exec.accept-changed-query' = 'true'";
-const START_ANEW: &str = "start without the snapshot and with empty tables";
+pub(super) const ACCEPT: &str = "SET 'table.exec.accept-changed-query' = 'true'";
+pub(super) const START_ANEW: &str = "start without the snapshot and with empty tables";
 const NEEDLESS: &str =
     "its rows have other columns now, and only deletes, which the query never gives, would need them";
 
@@ -323,6 +323,7 @@ impl Plan {
             self.slots.extend(mapping.slots.map(|slots| (at, slots)));
             self.uids[at] = uid;
         }
+        verdicts.extend(self.moved_tables(snapshot));
         verdicts
     }
 }
