@@ -38,6 +38,8 @@ pub struct LineReader {
     mark_bytes: usize,
     /// Whether `\r` ends its lines.
     has_old_ends: bool,
+    /// Whether the file is longer than when it was listed.
+    pub has_grown: bool,
 }
 
 /// Strips trailing line terminators.
@@ -83,6 +85,7 @@ impl LineReader {
             units: Units::Bytes,
             mark_bytes: 0,
             has_old_ends: false,
+            has_grown: now > split.length,
         };
         reader.look_at_head(named)?;
         Ok(reader)

@@ -162,7 +162,7 @@ impl OpenSplit {
 
     fn go_to_start(&mut self, first_record: Position, reading: Reading) -> Result<()> {
         let start = match self.split.position {
-            Some(position) => position,
+            Some(position) => self.check_appended(position).map(|()| position)?,
             None if self.end == PASSED_OVER => return Ok(()),
             None if self.split.start > 0 => return self.align(first_record),
             None => first_record,
@@ -178,6 +178,23 @@ impl OpenSplit {
             (self.line_count, self.skip_to) = (0, start.offset);
         }
         Ok(())
+    }
+
+    /// A file that has only been appended to still has a line that begins at the position.
+    fn check_appended(&mut self, Position { offset, lines }: Position) -> Result<()> {
+        let is_within = lines > 0 && offset < self.split.length;
+        if !self.lines.has_grown || self.split.compression != Compression::None || !is_within {
+            return Ok(());
+        }
+        self.lines.seek_line(offset)?;
+        if self.lines.offset() == offset {
+            return Ok(());
+        }
+        Err(Error::bad_input(format!(
+            "'{}' was replaced while it was read, at byte {offset}",
+            self.lines.name()
+        ))
+        .with_remedy("put the former file back, or start without the snapshot"))
     }
 
     /// Skips the rest of a line that began before the split, and lines before the file's first record.

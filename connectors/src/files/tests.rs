@@ -176,6 +176,24 @@ fn a_file_that_goes_away_or_shrinks_after_the_listing_is_an_error_that_names_it(
 }
 
 #[test]
+fn a_half_read_file_may_grow_but_not_be_replaced() {
+    let folder = folder();
+    for (now, wanted) in [("a\r\nb\r\nc\r\n", Ok(vec!["b".to_string()])), ("aaaa\nbbbb\n", Err(true))] {
+        let source = TextFiles::new(write(folder.path(), "f", "a\r\nb\r\n"));
+        let (mut driver, mut cx) = (Driver::new(&source, 1), Context::from_waker(Waker::noop()));
+        while !matches!(driver.turn(0, 1, &mut cx).unwrap(), Turn::Batch(_)) {}
+        let snapshot = driver.snapshot();
+        write(folder.path(), "f", now);
+        let rest = Driver::restored(&source, 1, &snapshot).try_drain(10);
+        let rest = rest.map(|lines| Vec::from_iter(lines.into_iter().map(|(line, _)| line)));
+        assert_eq!(
+            rest.map_err(|error| error.to_string().contains("was replaced while it was read")),
+            wanted
+        );
+    }
+}
+
+#[test]
 fn a_line_that_is_too_long_is_an_error_that_names_file_and_offset() {
     let folder = folder();
     let path = write(folder.path(), "f", "short\nmuch longer\n");
