@@ -31,7 +31,7 @@ pub(crate) use security::Security;
 const ATTEMPT: Duration = Duration::from_secs(10);
 /// Backoff between attempts.
 const PAUSE: Duration = Duration::from_millis(30);
-/// The newest Metadata version that identifies topics by name.
+/// The newest Metadata version in use. From version 10 on, the answer has the ids of topics.
 const METADATA: i16 = 12;
 /// The first Metadata version that can forbid the creation of topics.
 const METADATA_MIN: i16 = 4;
