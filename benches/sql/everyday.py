@@ -240,7 +240,7 @@ QUERIES = [
     (
         "growing: a roll-up of bitmaps",
         "even",
-        """SELECT g, BITMAP_OR_CARDINALITY_AGG(b) AS n FROM (SELECT MOD(k, 8) AS g, BITMAP_BUILD_AGG(CAST(n AS INT)) AS b FROM t0 GROUP BY k)
-            GROUP BY g""",
+        """SELECT g, BITMAP_OR_CARDINALITY_AGG(b) AS n
+            FROM (SELECT MOD(k, 8) AS g, BITMAP_BUILD_AGG(CAST(n AS INT)) AS b FROM t0 GROUP BY k) GROUP BY g""",
     ),
 ]
