@@ -22,7 +22,7 @@ use super::format::{Headers, KafkaDecoder, Message};
 use super::group::Group;
 use super::progress::Progress;
 use super::settings::Settings;
-use super::split::{END, KafkaSplit, TopicPartition, id_of};
+use super::split::{END, KafkaSplit, TopicId, TopicPartition, id_of};
 use super::trouble::{Skipped, gone, recreated, reject, reset};
 use crate::client::Doing;
 use crate::client::errors::explain;
@@ -44,6 +44,8 @@ struct OpenPartition {
     is_fetched: bool,
     /// Whether it was read since the last progress report.
     is_ahead: bool,
+    /// The topic that was deleted. A broker that lags may still name it.
+    former_topic: Option<TopicId>,
 }
 
 /// Reads partitions.
@@ -202,8 +204,10 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         let split = &mut open.split;
         match news {
             News::Records(chunk) => self.chunk = Some((id, chunk)),
+            News::Topic(stale) if open.former_topic == Some(stale) => {}
             News::Topic(new) => {
-                if split.topic_id.replace(new).is_some_and(|old| new.replaces(old)) {
+                if let Some(old) = split.topic_id.replace(new).filter(|old| new.replaces(*old)) {
+                    open.former_topic = Some(old);
                     recreated(split, self.settings.starting.reset())?;
                     self.fetch_anew(id);
                 }
@@ -384,7 +388,10 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
             return Ok(());
         }
         self.progress.change(&split.partition, |progress| progress.next = split.next);
-        self.splits.insert(id, OpenPartition { split, is_paused: false, is_fetched: false, is_ahead: false });
+        self.splits.insert(
+            id,
+            OpenPartition { split, is_paused: false, is_fetched: false, is_ahead: false, former_topic: None },
+        );
         self.added.push(id);
         Ok(())
     }

@@ -30,6 +30,10 @@ pub(super) fn gone(split: &KafkaSplit, settings: &Settings) -> Result<()> {
 /// Handles a split whose topic has been deleted and created again. None of the new records has been read.
 pub(super) fn recreated(split: &mut KafkaSplit, strategy: OffsetResetStrategy) -> Result<()> {
     let what = format!("{} was deleted and created again", split.partition);
+    if let Some(stop) = split.stop {
+        return Err(Error::configuration(format!("{what}, so the records before offset {stop} are gone"))
+            .with_remedy("start the job without its checkpoint"));
+    }
     if strategy == OffsetResetStrategy::None {
         return Err(Error::configuration(format!("{what}, so offset {} is of other records", split.next)).with_remedy(
             "start the job without its checkpoint, or with the earliest offsets as its start ('scan.startup.mode' = 'earliest-offset')",

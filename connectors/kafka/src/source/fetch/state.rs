@@ -370,6 +370,10 @@ impl State {
             one.next = offset;
             self.news.push_back((want.split, News::Records(Chunk::empty(offset))));
         } else {
+            if offset < one.next {
+                // The topic may have been created again. A lookup tells, before the new one outgrows the position.
+                one.leader = None;
+            }
             one.end_known = Some(now);
             self.ends.insert(want.place.clone(), offset);
         }

@@ -53,6 +53,17 @@ fn failed(error: ResponseError) -> Fetched {
 }
 
 #[test]
+fn an_end_before_the_position_makes_a_waiting_reader_ask_for_the_topic() {
+    let mut world = World::new();
+    let want = world.wanted(1);
+    world.answer(&want, records(20, 1200));
+    world.pass(1000);
+    let Todo::Offsets(ends) = world.state.todo(1, world.now) else { panic!("the end is not asked for") };
+    world.state.offset(&ends[0], 0, 3, world.now);
+    world.find(0, Some((1, 0)));
+}
+
+#[test]
 fn more_is_fetched_while_there_is_room() {
     let mut world = World::new();
     let want = world.wanted(1);
