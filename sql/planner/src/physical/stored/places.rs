@@ -10,7 +10,7 @@ use crate::physical::node::{Node, Step};
 use crate::physical::plan::{Plan, describe};
 
 /// The options that name a table within its store. Those of its server may change, since that can move.
-const NAMES: [&str; 9] = [
+const NAMES: [&str; 12] = [
     "path",
     "table-name",
     "schema-name",
@@ -20,6 +20,9 @@ const NAMES: [&str; 9] = [
     "index",
     "collection",
     "table",
+    "stream",
+    "catalog-database",
+    "catalog-table",
 ];
 
 /// That of a sink with a key, or of a scan that ends. Endless scans judge their own positions.
@@ -50,11 +53,13 @@ impl Plan {
         let verdict = |((node, _), uid): (&(Node, _), &String)| {
             let table = table_of(node)?;
             (place_of(table)? != *snapshot.plan.as_ref()?.places.get(uid)?).then_some(())?;
-            // The splits of files keep their paths.
-            let has_position = !table.options.contains_key("path")
-                && snapshot.operators.get(uid).is_some_and(|saved| !saved.had_finished);
+            let is_open = snapshot.operators.get(uid).is_some_and(|saved| !saved.had_finished);
+            // The splits of files, topics and streams keep their names.
+            let has = |key: &str| table.options.contains_key(key);
+            let has_position = is_open && !has("path");
             let (is_refused, effect) = match node.step {
                 Step::Sink(_) => (false, "lacks the rows from before the snapshot"),
+                _ if is_open && (has("topic") || has("stream")) => return None,
                 _ if has_position => {
                     (!self.settings.accepts_changed_query, "is read from the position in the former")
                 }
