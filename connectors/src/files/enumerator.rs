@@ -111,7 +111,8 @@ impl FileEnumerator {
 
     /// The state in [`SplitEnumerator::snapshot`]; the format is frozen.
     fn state(&self) -> FileEnumeratorState {
-        let marker = (self.watch.is_some() && self.seen.0.is_empty()).then(FileEnumeratorState::marker);
+        let is_marked = self.seen.0.is_empty() && (self.watch.is_some() || self.cutter.is_some());
+        let marker = is_marked.then(|| FileEnumeratorState::marker(self.watch.is_some()));
         let seen = self.seen.0.iter().map(|(path, (length, modified_ns))| FileEntry {
             path: path.clone(),
             length: *length,
@@ -153,8 +154,8 @@ struct FileEnumeratorState {
 
 impl FileEnumeratorState {
     /// Tells a watched folder without files from one that is listed once.
-    fn marker() -> FileEntry {
-        FileEntry { path: PathBuf::new(), length: 0, modified_ns: 0 }
+    fn marker(is_watched: bool) -> FileEntry {
+        FileEntry { path: PathBuf::new(), length: u64::from(!is_watched), modified_ns: 0 }
     }
 }
 
@@ -198,12 +199,13 @@ impl SplitEnumerator for FileEnumerator {
 
     fn restore(&mut self, state: &[u8]) -> Result<()> {
         let FileEnumeratorState { cutter, mut files, mut seen } = decode_value(state)?;
-        let was_watched = !seen.is_empty();
-        seen.retain(|entry| *entry != FileEnumeratorState::marker());
+        let was_listed_once = seen == [FileEnumeratorState::marker(false)];
+        let was_watched = !was_listed_once && !seen.is_empty();
+        seen.retain(|entry| !entry.path.as_os_str().is_empty());
         if !was_watched && self.watch.is_some() {
             // Earlier versions wrote no marker. Then a file that was begun and is not seen has been deleted.
             if let Some(cutter) = &cutter
-                && (!files.is_empty() || self.list()?.contains(cutter.entry()))
+                && (was_listed_once || !files.is_empty() || self.list()?.contains(cutter.entry()))
             {
                 return Err(Error::configuration(format!(
                     "in the snapshot, '{}' is not monitored, so its files would be read again",
@@ -300,6 +302,7 @@ mod tests {
             added.chars().for_each(|name| std::fs::write(folder.path().join(name.to_string()), "x").unwrap());
             assert_eq!(resume(folder.path(), is_watched, &mut state).unwrap(), read);
         }
+        std::fs::write(folder.path().join("a"), "changed").unwrap();
         assert!(
             resume(folder.path(), true, &mut state).unwrap_err().to_string().contains("is not monitored")
         );

@@ -30,7 +30,9 @@ impl Seen {
         let mut has_moved = |path: &Path, state| {
             let paths = moved.get_mut(&(path.file_name().map(ToOwned::to_owned), state))?;
             let below = path.strip_prefix(root).ok()?;
-            Some(paths.swap_remove(paths.iter().position(|former| former.ends_with(below))?))
+            // `a` is also the end of `day/a`.
+            let matches = paths.iter().enumerate().filter(|(_, former)| former.ends_with(below));
+            Some(paths.swap_remove(matches.min_by_key(|(_, former)| former.as_os_str().len())?.0))
         };
         let mut new = Vec::new();
         for entry in listed {
