@@ -168,7 +168,7 @@ impl Decoding {
     }
 
     fn lines<F: LineFormat>(&self, path: &Path, format: F) -> Files<F> {
-        let files = Files::with_format(path, format).max_line_bytes(RECORD_BYTES_MAX);
+        let files = Files::with_format(path, format).max_line_bytes(RECORD_BYTES_MAX).follow_appends();
         let files = files.on_bad_record(self.on_bad_record.clone());
         let files = self.encoding.as_deref().into_iter().fold(files, Files::encoding);
         self.compression.into_iter().fold(files, Files::compression)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flott_connectors::bad_record::Undecodable;
 use flott_connectors::files::{
-    Decoded, Examined, Head, Line, LineDecoder, LineFormat, MAGIC_BYTES, Misfit, no_text,
+    Decoded, Examined, Head, Layout, Line, LineDecoder, LineFormat, MAGIC_BYTES, Misfit, no_text,
 };
 use flott_types::Column;
 
@@ -31,6 +31,14 @@ impl LineFormat for Lines {
             Format::Csv(csv) => !csv.is_multiline,
             Format::Json(json) => !json.is_multiline,
             format => !matches!(format, Format::Changes(_)),
+        }
+    }
+
+    fn layout(&self) -> Layout {
+        match &self.format {
+            Format::Csv(csv) => Layout::Lines { quote: csv.multiline_quote() },
+            Format::Json(json) if json.is_multiline => Layout::Whole,
+            _ => Layout::Lines { quote: None },
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use arrow_array::ArrayRef;
 use flott_connectors::OnBadRecord;
-use flott_connectors::files::{FileEnumerator, FileSplit, FolderFilter};
+use flott_connectors::files::{FileEnumerator, FileSplit, FolderFilter, Layout};
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::ChangeBatch;
@@ -96,7 +96,11 @@ impl Source for FileSource {
         if is_shared {
             any_kind!(&mut files, files => *files = files.clone().split_bytes(SHARED_SPLIT_BYTES));
         }
-        let files = any_kind!(files, files => files.enumerator(parallelism))?;
+        let has_blocks = !matches!(files, ByKind::Lines(_) | ByKind::Text(_));
+        let mut files = any_kind!(files, files => files.enumerator(parallelism))?;
+        if has_blocks {
+            files.follow(Layout::Whole, None);
+        }
         let is_ordered = self.reading.is_journal || self.reading.changes() != Changelog::Append;
         Ok(Enumerator { files, is_ordered, cutting: is_shared.then_some(decoding), rest: None })
     }

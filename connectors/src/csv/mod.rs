@@ -21,7 +21,7 @@ use derive_where::derive_where;
 use flott_dataflow::batch::Record;
 use flott_schema::{Error, Result};
 
-use crate::files::{Files, LineFormat};
+use crate::files::{Files, Layout, LineFormat};
 
 pub use decoder::CsvDecoder;
 pub use encoder::CsvEncoder;
@@ -165,6 +165,10 @@ impl<T: Record> LineFormat for CsvFormat<T> {
 
     fn is_splittable(&self) -> bool {
         self.multiline != Some(true)
+    }
+
+    fn layout(&self) -> Layout {
+        Layout::Lines { quote: (self.multiline != Some(false)).then_some(self.quote) }
     }
 
     fn decoder(&self) -> CsvDecoder<T> {

@@ -1,20 +1,27 @@
 //! Assigns file splits, once or continuously.
 
+use std::collections::HashSet;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use encoding_rs::Encoding;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use flott_dataflow::codec::{decode_value, encode_value};
+use flott_dataflow::codec::{decode_value, encode_value, take_value};
 use flott_dataflow::notices;
 use flott_dataflow::source::{Assignment, Backlog, SplitEnumerator};
 use flott_schema::{Error, Result};
 
 use super::compression::Compression;
+use super::following::{Assigned, Changed, Layout, Step};
 use super::listing::{FileEntry, FolderFilter, list, sort};
-use super::seen::Seen;
-use super::split::{FileSplit, SplitCutter};
+use super::seen::{Known, Seen};
+use super::split::{FileSplit, Position, SplitCutter};
+
+/// Checkpoints wait for a call, so it ends after so long with files that give nothing.
+const CALL_MAX: Duration = Duration::from_secs(1);
 
 /// The enumerator of files under one path.
 pub struct FileEnumerator {
@@ -25,6 +32,10 @@ pub struct FileEnumerator {
     /// `None` disables splitting.
     split_bytes: Option<u64>,
     files: std::vec::IntoIter<FileEntry>,
+    /// Set if only the new records of a changed file are read.
+    following: Option<(Layout, Option<&'static Encoding>)>,
+    /// Until when the first of `files` is given time to become complete.
+    waits_until: Option<Instant>,
     cutter: Option<SplitCutter>,
     watch: Option<Watch>,
     seen: Seen,
@@ -66,6 +77,8 @@ impl FileEnumerator {
             compression,
             split_bytes,
             files,
+            following: None,
+            waits_until: None,
             cutter: None,
             watch,
             seen: Seen::default(),
@@ -77,6 +90,12 @@ impl FileEnumerator {
             enumerator.begin(files);
         }
         Ok(enumerator)
+    }
+
+    /// Reads each record of a watched folder once, even if its file grows, or is touched or renamed.
+    #[doc(hidden)]
+    pub fn follow(&mut self, layout: Layout, encoding: Option<&'static Encoding>) {
+        self.following = Some((layout, encoding));
     }
 
     fn begin(&mut self, files: Vec<FileEntry>) {
@@ -113,10 +132,10 @@ impl FileEnumerator {
     fn state(&self) -> FileEnumeratorState {
         let is_marked = self.seen.0.is_empty() && (self.watch.is_some() || self.cutter.is_some());
         let marker = is_marked.then(|| FileEnumeratorState::marker(self.watch.is_some()));
-        let seen = self.seen.0.iter().map(|(path, (length, modified_ns))| FileEntry {
+        let seen = self.seen.0.iter().map(|(path, known)| FileEntry {
             path: path.clone(),
-            length: *length,
-            modified_ns: *modified_ns,
+            length: known.stamp.0,
+            modified_ns: known.stamp.1,
         });
         FileEnumeratorState {
             cutter: self.cutter.clone(),
@@ -125,16 +144,65 @@ impl FileEnumerator {
         }
     }
 
-    fn next_known(&mut self) -> Option<FileSplit> {
+    /// `None` once all listed files are assigned.
+    fn next_known(&mut self) -> Option<Assignment<FileSplit>> {
+        let began = Instant::now();
         loop {
             if let Some(split) = self.cutter.as_mut().and_then(Iterator::next) {
-                return Some(split);
+                return Some(Assignment::Split(split));
             }
-            let entry = self.files.next()?;
+            let (entry, now) = (self.files.as_slice().first()?.clone(), Instant::now());
+            let wait = self.waits_until.map_or(Duration::ZERO, |until| until.duration_since(now));
+            if !wait.is_zero() || now - began > CALL_MAX {
+                return Some(later(wait));
+            }
             let compression = self.compression.unwrap_or_else(|| Compression::of_input(&entry.path));
-            self.cutter = Some(SplitCutter::new(entry, compression, self.split_bytes));
+            let range = match self.unread(&entry, compression) {
+                Ok(range) => range,
+                Err(wait) => {
+                    self.waits_until = Some(now + wait);
+                    return Some(later(wait));
+                }
+            };
+            self.files.next();
+            let entry = FileEntry { length: range.end, ..entry };
+            if range.start == 0 {
+                self.cutter = Some(SplitCutter::new(entry, compression, self.split_bytes));
+            } else if let Some(whole) = SplitCutter::new(entry, compression, None).next() {
+                // With a position, also a format that cannot begin at any line begins there.
+                let position = Some(Position { offset: range.start, lines: 0 });
+                return Some(Assignment::Split(FileSplit { start: range.start, position, ..whole }));
+            }
         }
     }
+
+    /// The bytes of a listed file to read now, or else how long to wait for it.
+    fn unread(&mut self, entry: &FileEntry, compression: Compression) -> Result<Range<u64>, Duration> {
+        let (Some((layout, encoding)), Some(known)) = (self.following, self.seen.0.get_mut(&entry.path))
+        else {
+            return Ok(0..entry.length);
+        };
+        let layout = if compression == Compression::None { layout } else { Layout::Whole };
+        let changed =
+            Changed { entry, former: known.assigned, layout, encoding, is_watched: self.watch.is_some() };
+        let (range, is_done) = match changed.step() {
+            Step::Wait(wait) => return Err(wait),
+            Step::Skip { is_done } => (0..0, is_done),
+            Step::Read { range, assigned } => {
+                known.assigned = Some(assigned);
+                (range, assigned.length == entry.length)
+            }
+        };
+        if !is_done {
+            // The next listing takes it for changed.
+            known.stamp.1 = u128::MAX;
+        }
+        Ok(range)
+    }
+}
+
+fn later(wait: Duration) -> Assignment<FileSplit> {
+    Assignment::Later(wait.as_millis().max(1) as u64)
 }
 
 fn with_content(files: &[FileEntry]) -> usize {
@@ -163,8 +231,8 @@ impl SplitEnumerator for FileEnumerator {
     type Split = FileSplit;
 
     fn next_split(&mut self, _subtask: u32) -> Result<Assignment<FileSplit>> {
-        if let Some(split) = self.next_known() {
-            return Ok(Assignment::Split(split));
+        if let Some(next) = self.next_known() {
+            return Ok(next);
         }
         let Some(due) = self.watch.as_ref().map(|watch| watch.due) else { return Ok(Assignment::NoMore) };
         self.backlog.drains += 1;
@@ -173,12 +241,12 @@ impl SplitEnumerator for FileEnumerator {
             let files = self.new_files()?;
             self.begin(files);
             self.watch.iter_mut().for_each(|watch| watch.due = now + watch.interval);
-            if let Some(split) = self.next_known() {
-                return Ok(Assignment::Split(split));
+            if let Some(next) = self.next_known() {
+                return Ok(next);
             }
         }
         let due = self.watch.as_ref().map_or(now, |watch| watch.due);
-        Ok(Assignment::Later(due.duration_since(now).as_millis().max(1) as u64))
+        Ok(later(due.duration_since(now)))
     }
 
     fn reports_backlog() -> bool {
@@ -194,11 +262,15 @@ impl SplitEnumerator for FileEnumerator {
     fn snapshot(&self) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         encode_value(&self.state(), &mut bytes)?;
+        if self.following.is_some() && !self.seen.0.is_empty() {
+            // In the order of `seen`. Versions that do not follow appends ignore it.
+            encode_value(&Vec::from_iter(self.seen.0.values().map(|known| known.assigned)), &mut bytes)?;
+        }
         Ok(bytes)
     }
 
-    fn restore(&mut self, state: &[u8]) -> Result<()> {
-        let FileEnumeratorState { cutter, mut files, mut seen } = decode_value(state)?;
+    fn restore(&mut self, mut state: &[u8]) -> Result<()> {
+        let FileEnumeratorState { cutter, mut files, mut seen } = take_value(&mut state)?;
         let was_listed_once = seen == [FileEnumeratorState::marker(false)];
         let was_watched = !was_listed_once && !seen.is_empty();
         seen.retain(|entry| !entry.path.as_os_str().is_empty());
@@ -215,16 +287,29 @@ impl SplitEnumerator for FileEnumerator {
             }
             files.clear();
         }
-        // Older snapshots have them in the order of their bytes.
-        sort(&mut files);
+        let assigned: Vec<Option<Assigned>> = if state.is_empty() {
+            // Older snapshots have them in the order of their bytes.
+            sort(&mut files);
+            let waiting = HashSet::<_>::from_iter(files.iter().map(|file| &file.path));
+            let is_read = |file: &FileEntry| file.length > 0 && !waiting.contains(&file.path);
+            seen.iter()
+                .map(|file| is_read(file).then(|| Assigned { length: file.length, ..Assigned::default() }))
+                .collect()
+        } else {
+            decode_value(state)?
+        };
         let is_one_file =
             if self.watch.is_some() { with_content(&seen) <= 1 } else { self.backlog.is_ordered };
-        self.seen =
-            Seen(seen.into_iter().map(|entry| (entry.path, (entry.length, entry.modified_ns))).collect());
+        let known = |(file, assigned): (FileEntry, _)| {
+            (file.path, Known { stamp: (file.length, file.modified_ns), assigned })
+        };
+        self.seen = Seen(seen.into_iter().zip(assigned).map(known).collect());
         if was_watched && self.watch.is_none() {
             // The scan must not end without the files that have come since.
             files.extend(self.new_files()?);
-            self.seen = Seen::default();
+            if self.following.is_none() {
+                self.seen = Seen::default();
+            }
         }
         self.backlog.is_ordered = is_one_file && with_content(&files) + usize::from(cutter.is_some()) <= 1;
         (self.cutter, self.files) = (cutter, files.into_iter());

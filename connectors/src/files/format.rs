@@ -3,6 +3,7 @@
 use flott_dataflow::batch::Record;
 use flott_schema::Result;
 
+use super::following::Layout;
 use super::line_buffer::Line;
 use crate::bad_record::Undecodable;
 
@@ -21,6 +22,12 @@ pub trait LineFormat: Clone + Send + 'static {
     /// Whether reading may begin at any line.
     fn is_splittable(&self) -> bool {
         true
+    }
+
+    /// Where the records of a growing file end.
+    #[doc(hidden)]
+    fn layout(&self) -> Layout {
+        Layout::Lines { quote: None }
     }
 
     /// Creates a decoder.

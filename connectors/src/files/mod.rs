@@ -14,8 +14,12 @@ pub mod advice;
 mod blocks;
 mod codecs;
 mod compression;
+mod content;
 mod encoding;
 mod enumerator;
+mod following;
+#[cfg(test)]
+mod following_tests;
 mod format;
 mod gzip;
 mod line_buffer;
@@ -40,6 +44,8 @@ pub(crate) use encoding::not_text;
 #[doc(hidden)]
 pub use encoding::{MAGIC_BYTES, no_text};
 pub use enumerator::FileEnumerator;
+#[doc(hidden)]
+pub use following::Layout;
 pub use format::{Decoded, Examined, Head, LineDecoder, LineFormat, Misfit, Preamble};
 pub use line_buffer::{Line, LineBuffer, LineSpan, LineTooLong, Units};
 #[doc(hidden)]

@@ -162,6 +162,8 @@ impl OpenSplit {
 
     fn go_to_start(&mut self, first_record: Position, reading: Reading) -> Result<()> {
         let start = match self.split.position {
+            // The header has been completed by an append.
+            Some(position) if position.offset < first_record.offset && self.split.start > 0 => first_record,
             Some(position) => self.check_appended(position).map(|()| position)?,
             None if self.end == PASSED_OVER => return Ok(()),
             None if self.split.start > 0 => return self.align(first_record),

@@ -43,6 +43,7 @@ pub struct Files<F> {
     compression: Option<Compression>,
     on_bad_record: OnBadRecord,
     interval: Option<Duration>,
+    follows_appends: bool,
     encoding: Option<String>,
 }
 
@@ -58,6 +59,7 @@ impl<F: LineFormat> Files<F> {
             compression: None,
             on_bad_record: OnBadRecord::default(),
             interval: None,
+            follows_appends: false,
             encoding: None,
         }
     }
@@ -120,9 +122,16 @@ impl<F: LineFormat> Files<F> {
 
     /// Makes the source unbounded: lists the path every `interval` and reads new files. A changed file is
     /// read again in full, so move files into the folder when they are complete, or write them under a hidden
-    /// name first.
+    /// name first. Or use [`Files::follow_appends`].
     pub fn monitor_continuously(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
+        self
+    }
+
+    /// Reads each line of a monitored folder once, as a SQL table does. A file that has grown gives only its new
+    /// lines, and one that was touched or renamed gives none. A rewritten file is read again, with a warning.
+    pub fn follow_appends(mut self) -> Self {
+        self.follows_appends = true;
         self
     }
 }
@@ -154,13 +163,17 @@ impl<F: LineFormat> Source for Files<F> {
 
     fn enumerator(&self, _parallelism: u32) -> Result<FileEnumerator> {
         let split_bytes = self.format.is_splittable().then_some(self.split_bytes);
-        FileEnumerator::in_folders(
+        let mut enumerator = FileEnumerator::in_folders(
             self.path.clone(),
             self.folders.clone(),
             self.compression,
             split_bytes,
             self.interval,
-        )
+        )?;
+        if self.follows_appends {
+            enumerator.follow(self.format.layout(), self.named_encoding()?);
+        }
+        Ok(enumerator)
     }
 
     fn reader(&self, ctx: &OperatorContext) -> Result<FileReader<F::Decoder>> {

@@ -1,6 +1,8 @@
 //! Results that must not depend on what their input once held.
 
 use std::collections::BTreeSet;
+use std::io::Write;
+use std::time::{Duration, SystemTime};
 
 use super::{create_tables, keeping, result};
 use crate::servers::database;
@@ -126,6 +128,36 @@ fn a_job_whose_input_gets_an_end_commits_what_it_holds() {
         script.wait().succeeded();
         let wanted = if query.contains("SUM") { &["0|2", "1|4"][..] } else { &["1|1", "2|2", "3|3"] };
         assert_eq!(super::result(&db), wanted);
+    }
+}
+
+#[test]
+fn a_log_that_grows_and_rotates_is_summed_once_through_kills() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    let input = tempfile::tempdir().unwrap();
+    let mut script = Script::start(&format!(
+        "CREATE TABLE log (note STRING, n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv',
+           'source.monitor-interval' = '20 ms');
+         CREATE TABLE `result` (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ({});
+         INSERT INTO `result` SELECT 0, SUM(n) FROM log",
+        input.path().display(),
+        db.jdbc("result")
+    ));
+    let text = String::from_iter((0..3000).map(|n| format!("\"two\nlines\",{n}\n")));
+    for round in 1..=3 {
+        let mut log = std::fs::File::create(input.path().join("app.log")).unwrap();
+        for (at, buffer) in format!("note,n\n{text}").as_bytes().chunks(4096).enumerate() {
+            log.write_all(buffer).unwrap();
+            std::thread::sleep(Duration::from_millis(100));
+            if at == 6 {
+                script.wait_for_checkpoint();
+                script.restore();
+            }
+        }
+        script.eventually(|_| result(&db), [format!("0|{}", round * 2999 * 1500)]);
+        log.set_modified(SystemTime::now()).unwrap();
+        std::fs::rename(input.path().join("app.log"), input.path().join(format!("app.log.{round}"))).unwrap();
     }
 }
 

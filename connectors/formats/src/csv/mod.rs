@@ -56,6 +56,11 @@ pub struct Csv {
 }
 
 impl Csv {
+    /// The character around a field that may span lines, if it is ASCII.
+    pub fn multiline_quote(&self) -> Option<u8> {
+        self.dialect.quote.filter(|quote| self.is_multiline && quote.is_ascii()).map(|quote| quote as u8)
+    }
+
     pub fn new(format: &Declared<'_>) -> Result<Self> {
         format.check_types("use the format 'json'", |ty| match ty {
             Type::Array(item) => !item.is_nested(),
