@@ -6,6 +6,7 @@ mod batch;
 mod buffer;
 mod cells;
 mod changes;
+mod closing;
 mod directory;
 mod entry;
 mod frame;

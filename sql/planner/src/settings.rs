@@ -168,6 +168,8 @@ impl Revision {
     pub(crate) const REFUSES_ROUNDED_KEYS: Revision = Revision(13);
     /// More joins of changing tables make no pairs: tests for a partner, as-of joins, and those below an aggregate.
     pub(crate) const SPARES_CHANGING_PAIRS: Revision = Revision(14);
+    /// A key with one bound of a window's results closes with that window.
+    pub(crate) const CLOSES_KEYS: Revision = Revision(15);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -177,7 +179,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::SPARES_CHANGING_PAIRS
+        Revision::CLOSES_KEYS
     }
 }
 
@@ -267,6 +269,10 @@ impl PlannerSettings {
     /// another zero than it was added with.
     pub(crate) fn copies_key(&self, ty: &Type) -> bool {
         has_floats(ty) && self.revision >= Revision::EXACT_FLOATS && self.guards_changes()
+    }
+
+    pub(crate) fn closes_keys(&self) -> bool {
+        self.revision >= Revision::CLOSES_KEYS && self.has(Feature::Optimizer) && !self.without_rules
     }
 
     pub(crate) fn limits_ranks(&self) -> bool {

@@ -70,6 +70,13 @@ impl Source {
         }
     }
 
+    /// Whether the watermark of a reader may pass its own. That of a program's stream is unknown.
+    pub fn may_idle(&self, settings: &PlannerSettings) -> bool {
+        !settings.idle_timeout.is_zero()
+            || self.watermark_options.keys().any(|key| key.ends_with("idle-timeout"))
+            || !self.info.options.contains_key("connector")
+    }
+
     /// Whether its rows can be read in the order in which they were written.
     pub fn keeps_order(&self) -> bool {
         self.info

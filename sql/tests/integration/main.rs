@@ -10,6 +10,7 @@ mod catalogs;
 mod changelogs;
 mod changing_pairs;
 mod check;
+mod closing;
 mod consolidation;
 mod contenders;
 mod dead_letters;

@@ -16,6 +16,7 @@ use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::Result;
 
 use super::buffer::Rows;
+use super::closing::Closing;
 use super::directory::Directory;
 use super::entry::{Entries, parts, put_part, take_part};
 use super::keyed::{Header, Keyed};
@@ -80,6 +81,7 @@ pub struct Revising {
     ctx: OperatorContext,
     spec: Over,
     keyed: Keyed,
+    closing: Option<Closing>,
     partition: Partition,
     /// Whether a row's rank has passed the limit, so that `partition` is not in use.
     is_beyond: bool,
@@ -117,6 +119,7 @@ impl Revising {
             ctx: ctx.clone(),
             spec: spec.clone(),
             keyed,
+            closing: spec.closes.map(|closes| Closing::open(ctx, closes)).transpose()?,
             partition: Partition::new(spec, store)?,
             is_beyond: false,
             output: Output::new(&spec.output),
@@ -154,6 +157,9 @@ impl Revising {
         let (header, body) = self.keyed.read(slot)?;
         self.partition.store.group = self.keyed.table.get(slot).0;
         self.directory.load(body);
+        if let Some(closing) = self.closing.as_mut().filter(|_| body.is_empty()) {
+            closing.add_key(&self.keyed.table, slot, self.by_key.of(key)[0])?;
+        }
         if self.keyed.has_expired(header, self.ctx.task.now_ms()) {
             self.directory.discard(&mut self.partition.store)?;
             self.directory.load(&[]);
@@ -342,7 +348,10 @@ impl Revising {
         let mut slots = Vec::new();
         self.batch.clear();
         self.keyed.table.begin()?;
-        for batch in self.rounds.begin(self.ctx.task.now_ms()) {
+        for mut batch in self.rounds.begin(self.ctx.task.now_ms()) {
+            if let Some(closing) = &mut self.closing {
+                batch = closing.admit(batch, self.spec.keys, slots.len())?;
+            }
             let (keys, entries) =
                 (Keys::of(&batch, self.spec.keys, &self.ctx)?, Entries::new(&self.spec, &batch, true, 0));
             slots.extend(keys.for_rows(&self.keyed.table.touch_all(&keys.list())));
@@ -384,9 +393,22 @@ impl Stateful for Revising {
         Ok(self.is_in_round())
     }
 
-    /// No result has an event time, so only the last watermark waits for held input.
+    /// No result has an event time, so only the last watermark waits for held input, and one that drops keys.
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
-        Ok(watermark == MAX_WATERMARK && self.release()? && self.resume(out)?)
+        if (watermark == MAX_WATERMARK || self.closing.is_some()) && self.release()? {
+            return self.resume(out);
+        }
+        let Some(closing) = &mut self.closing else { return Ok(false) };
+        if !closing.load_due(&mut self.keyed.table, watermark)? {
+            return Ok(false);
+        }
+        for slot in self.keyed.table.slots() {
+            self.partition.store.group = self.keyed.table.get(slot).0;
+            self.directory.load(self.keyed.read(slot)?.1);
+            self.directory.discard(&mut self.partition.store)?;
+            self.keyed.table.value_mut(slot).clear();
+        }
+        Ok(true)
     }
 
     fn resume(&mut self, out: &mut ColumnarOutput<'_>) -> Result<bool> {
@@ -429,6 +451,7 @@ impl Stateful for Revising {
     fn freeze(&mut self) -> Result<()> {
         self.rounds.check_empty()?;
         self.keyed.freeze()?;
+        self.closing.iter_mut().try_for_each(Closing::freeze)?;
         self.directory.freeze()?;
         self.partition.store.freeze()
     }

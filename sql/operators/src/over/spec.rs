@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::aggregate::Call;
 use crate::row::{SortKey, Values, float_of};
+use crate::window::Delay;
 
 /// Emits the first `width` columns of each row, then the results of each frame.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -20,6 +21,9 @@ pub struct Over {
     /// With [`Pace::Changes`] and a rank as the only function: rows with a higher one are not emitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
+    /// With [`Pace::Changes`]: a key is dropped when the watermark reaches this column plus a delay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closes: Option<(usize, Delay)>,
     pub input: Vec<Type>,
     pub output: Vec<Type>,
 }

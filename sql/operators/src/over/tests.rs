@@ -15,6 +15,7 @@ use crate::batch::runner::BatchRunner;
 use crate::row::SortKey;
 use crate::state::Ttl;
 use crate::testing::{BACKENDS, Driven, Random, Rig, Table};
+use crate::window::Delay;
 
 type Row = [Option<i64>; 4];
 
@@ -40,6 +41,7 @@ fn spec_of(pace: Pace, descending: bool, frames: Vec<Frame>) -> Over {
         pace,
         retracts: false,
         limit: None,
+        closes: None,
         input: vec![Type::BigInt; 4],
         output: vec![Type::BigInt; 3 + results],
     }
@@ -322,6 +324,19 @@ fn idle_keys_expire_with_their_pages() {
         assert_eq!(driven.stored_bytes(), 0);
         assert_eq!(driven.push(0, &["+I 1 51 51 51"]), ["+I 1 51 51 1 51"]);
     }
+}
+
+#[test]
+fn a_key_is_dropped_with_its_pages_when_its_window_closes() {
+    let sums = one_frame(Pace::Changes, Unit::Rows, None, vec![call(Function::Sum, false)]);
+    let mut driven =
+        Driven::new(Over { closes: Some((0, Delay::of(-1))), ..sums }, BACKENDS[1], Ttl::default());
+    driven.push(0, &Vec::from_iter((0..100).map(|id| format!("+I {} {id} {id} 1", 10 + id % 2 * 10))));
+    driven.signal(Signal::Watermark(9));
+    driven.restore();
+    assert_eq!(driven.push(0, &["+I 10 100 0 1", "+I 20 100 0 1"]), ["+I 20 100 0 51"]);
+    driven.signal(Signal::Watermark(19));
+    assert_eq!(driven.stored_bytes(), 0);
 }
 
 #[test]

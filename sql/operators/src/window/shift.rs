@@ -89,6 +89,16 @@ impl Delay {
         Delay { ms, shift: Shift::NONE }
     }
 
+    /// For a column whose values are so much smaller.
+    pub fn plus(self, ms: i64) -> Self {
+        Delay { ms: self.ms + ms, ..self }
+    }
+
+    /// The one that waits longer, if both follow one time zone.
+    pub fn later(self, other: Delay) -> Option<Self> {
+        (self.shift == other.shift).then(|| Delay { ms: self.ms.max(other.ms), ..self })
+    }
+
     /// Maps values to their watermarks, in the same order.
     pub(crate) fn deadlines(self) -> impl Fn(i64) -> i64 {
         let wall = self.shift.wall_clock();

@@ -46,6 +46,9 @@ impl Lowering<'_> {
         let (Op::Join { outer: outer @ [false, false], on }, [_]) = (&rel.op, filter) else {
             return Ok(None);
         };
+        if self.closing_join(rel, *outer, on).is_some() {
+            return Ok(None);
+        }
         let (on, needed) = ([on, filter].concat(), columns(project));
         let node = self.dynamic_filter(rel, (*outer, &on), &Joining::of(&rel.inputs, &on), &needed)?;
         let remap = |expr: &Expr| expr.remap(|at| needed.partition_point(|other| *other < at));

@@ -10,7 +10,7 @@ use flott_types::Type;
 use flott_types::connector::Changelog;
 
 use super::keys::Key;
-use super::lower::{Lowering, describe, emission};
+use super::lower::{Lowering, describe};
 use super::node::{Node, State, Step};
 use super::operator::Operator;
 use crate::exprs::{ExprExt, intern};
@@ -202,7 +202,7 @@ impl Lowering<'_> {
             input.types[..keys].iter().cloned().chain(used.iter().map(|call| call.ty.clone())).collect();
         let detail =
             format!("key=[{}], select=[{}]{sums}", names[..keys].join(", "), names[keys..].join(", "));
-        let (emit, changelog) = emission(rel, all_keys, with_before);
+        let (emit, changelog) = self.emission(rel, all_keys, with_before);
         let (kind, timing, spec, state) = if let Some(window) = fused {
             check_time(&rel.inputs[0], window)?;
             add_window_columns(window, &mut names, &mut types);

@@ -104,7 +104,7 @@ impl Lowering<'_> {
         {
             return Ok(node);
         }
-        let joining = Joining::of(&rel.inputs, on);
+        let joining = self.closing_join(rel, outer, on).unwrap_or_else(|| Joining::of(&rel.inputs, on));
         if self.settings.uses_batch_operators() && joining.method == Method::Regular {
             let kinds = [[JoinKind::Inner, JoinKind::Right], [JoinKind::Left, JoinKind::Full]];
             return self.hash_join(
@@ -176,10 +176,12 @@ impl Lowering<'_> {
         let may_wait = is_inner && matches!(method, Method::Regular | Method::Lookup);
         let may_send = may_wait || is_inner && matches!(method, Method::Interval(_));
         let (rest, later) = self.split_failing(rel, &rest, may_wait, may_send);
+        let is_closing = matches!(method, Method::Window(..)) && rel.is_regular_join();
         let input = |side: usize| -> Result<Node> {
             // Without chaining a prefilter adds an edge, and unaligned checkpoints identify edges by number.
             let may_drop = !outer[side]
                 && semi.is_none()
+                && !is_closing
                 && !self.settings.without_rules
                 && !self.settings.without_chaining;
             let layout = &layouts[side];
@@ -295,7 +297,7 @@ impl Lowering<'_> {
             ),
         };
         let inputs = if method == Method::Lookup { vec![left] } else { vec![left, right] };
-        let changelog = if rel.updates { Changelog::Retract } else { Changelog::Append };
+        let changelog = if rel.updates && !is_closing { Changelog::Retract } else { Changelog::Append };
         let node = Node {
             names,
             types: types.concat(),

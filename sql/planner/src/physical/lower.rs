@@ -24,18 +24,6 @@ pub struct Lowering<'a> {
     pub reused: ReusedColumns,
 }
 
-/// When a keyed operator emits, and the changelog that results.
-pub fn emission(rel: &Rel, keys: &[Expr], with_before: bool) -> (Emit, Changelog) {
-    match rel.inputs[0].window_in(keys) {
-        Some((column, delay)) => (Emit::AtWatermark { column, delay }, Changelog::Append),
-        None if rel.is_batch => (Emit::AtEnd, Changelog::Append),
-        None if !rel.updates => (Emit::Changes { with_before }, Changelog::Append),
-        None => {
-            (Emit::Changes { with_before }, if with_before { Changelog::Retract } else { Changelog::Upsert })
-        }
-    }
-}
-
 pub fn describe(emit: Emit) -> &'static str {
     match emit {
         Emit::Changes { .. } => "emit=[changes]",
@@ -75,6 +63,19 @@ impl Lowering<'_> {
         let mut node = self.compute(rel, &[], project, true)?;
         node.pin();
         Ok(node)
+    }
+
+    /// When a keyed operator emits, and the changelog that results.
+    pub fn emission(&self, rel: &Rel, keys: &[Expr], with_before: bool) -> (Emit, Changelog) {
+        match rel.inputs[0].window_in(keys).or_else(|| self.closing_key(&rel.inputs[0], keys)) {
+            Some((column, delay)) => (Emit::AtWatermark { column, delay }, Changelog::Append),
+            None if rel.is_batch => (Emit::AtEnd, Changelog::Append),
+            None if !rel.updates => (Emit::Changes { with_before }, Changelog::Append),
+            None => (
+                Emit::Changes { with_before },
+                if with_before { Changelog::Retract } else { Changelog::Upsert },
+            ),
+        }
     }
 
     /// A node with exactly the needed columns. It may lack rows that do not pass the reader's `filter`.

@@ -7,6 +7,7 @@ mod bounds;
 mod build;
 mod capture;
 mod changelog;
+mod closing;
 mod consolidation;
 mod contenders;
 mod dead_letters;

@@ -118,6 +118,7 @@ fn state_of(spec: &spec::Over) -> State {
         frame.extent.start.is_none() && frame.functions.iter().any(grows)
     };
     match spec.pace {
+        _ if spec.closes.is_some() => State::new("the rows of open windows", true),
         _ if spec.limit.is_some() && !spec.retracts => State::new("the top rows of each key", false),
         Pace::AtEnd | Pace::Changes => State::new("all rows", false),
         _ if spec.span_ms().is_some() => State::new("the rows within the range", true),
@@ -179,7 +180,9 @@ impl Lowering<'_> {
         };
         let window = format!("key=[{}], {}", names[..keys].join(", "), describe_order(&order, &input.names));
         let most = limit.map_or_else(String::new, |limit| format!(", limit=[{limit}]"));
-        let detail = format!("{window}, select=[{}]{most}, emit=[{timing}]", calls.join(", "));
+        let closes = self.closing_key(from, &over.partition).filter(|_| pace == Pace::Changes);
+        let until = if closes.is_some() { ", until=[window end]" } else { "" };
+        let detail = format!("{window}, select=[{}]{most}, emit=[{timing}]{until}", calls.join(", "));
         for mut name in calls.into_iter().map(|call| shorten(call, NAME_BYTES_MAX)) {
             // The same call may be over another window below.
             while names.contains(&name) {
@@ -202,6 +205,7 @@ impl Lowering<'_> {
             pace,
             retracts: input.retracts(),
             limit,
+            closes,
             input: input.types.clone(),
             output: types.clone(),
         };

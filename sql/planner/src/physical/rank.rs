@@ -12,7 +12,7 @@ use flott_table::window::Delay;
 use flott_types::Type;
 
 use super::keys::Key;
-use super::lower::{Lowering, describe, emission, materialize};
+use super::lower::{Lowering, describe, materialize};
 use super::node::{Node, State, Step};
 use super::operator::Operator;
 use crate::exprs::intern;
@@ -53,7 +53,7 @@ impl Lowering<'_> {
         needed: &[usize],
         with_before: bool,
     ) -> Result<Node> {
-        let (from, (emit, changelog)) = (&rel.inputs[0], emission(rel, partition, with_before));
+        let (from, (emit, changelog)) = (&rel.inputs[0], self.emission(rel, partition, with_before));
         let expires = matches!(emit, Emit::AtWatermark { .. });
         if limit.is_none() && !rel.is_bounded && !expires {
             return Err(located(

@@ -1,0 +1,94 @@
+//! Keys with one bound of a window's results: that their state is dropped, and that no result changes.
+
+use crate::harness::{
+    BATCH, EXPIRING, NO_RULES, SINGLE_ROWS, STREAMING, TINY_BUDGET, Way, check_all, in_each_way, same_rows,
+};
+
+const TABLES: &str = "
+    CREATE TABLE t (i BIGINT, k AS MOD(i, 5), n AS MOD(i * i * 31, 23),
+      ts AS CAST(TO_TIMESTAMP_LTZ(i * 500, 3) AS TIMESTAMP(3)), WATERMARK FOR ts AS ts - INTERVAL '1' SECOND
+    ) WITH ('connector' = 'datagen', 'rows-per-second' = '2000', 'scan.parallelism' = '1',
+      'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '300');
+    CREATE TABLE u WITH ('fields.i.start' = '40') LIKE t;
+    CREATE TABLE idle WITH ('scan.watermark.idle-timeout' = '1 h') LIKE u;
+    CREATE VIEW a AS SELECT k, SUM(n) AS v, window_start AS s, window_end AS e, window_time AS w
+      FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '9' SECOND) GROUP BY k, window_start, window_end, window_time;
+    CREATE VIEW rare AS SELECT k, COUNT(*) AS v, TUMBLE_START(ts, INTERVAL '9' SECOND) AS s
+      FROM t WHERE n < 2 GROUP BY k, TUMBLE(ts, INTERVAL '9' SECOND);
+    CREATE VIEW hops AS SELECT k, COUNT(DISTINCT n) AS v, HOP_START(ts, INTERVAL '3' SECOND, INTERVAL '18' SECOND) AS s,
+      HOP_END(ts, INTERVAL '3' SECOND, INTERVAL '18' SECOND) AS e FROM t GROUP BY k, HOP(ts, INTERVAL '3' SECOND, INTERVAL '18' SECOND);
+    CREATE VIEW steps AS SELECT k, SUM(n) AS v, window_start AS s, window_end AS e
+      FROM CUMULATE(TABLE t, DESCRIPTOR(ts), INTERVAL '3' SECOND, INTERVAL '9' SECOND) GROUP BY k, window_start, window_end;
+    CREATE VIEW visits AS SELECT n, COUNT(*) AS v, window_start AS s, window_end AS e
+      FROM SESSION(TABLE t PARTITION BY n, DESCRIPTOR(ts), INTERVAL '4' SECOND) GROUP BY n, window_start, window_end;
+    CREATE VIEW b AS SELECT k, MAX(n) AS v, window_start AS s
+      FROM TUMBLE(TABLE u, DESCRIPTOR(ts), INTERVAL '9' SECOND) GROUP BY k, window_start, window_end;
+    CREATE VIEW c AS SELECT k, MAX(n) AS v, window_start AS s
+      FROM TUMBLE(TABLE idle, DESCRIPTOR(ts), INTERVAL '9' SECOND) GROUP BY k, window_start, window_end;";
+
+/// Whether all state of each query is dropped with its windows.
+const QUERIES: [(bool, &str); 27] = [
+    (
+        true,
+        "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY e ORDER BY v DESC, k) AS r FROM hops) WHERE r <= 2",
+    ),
+    (
+        true,
+        "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY s ORDER BY v, k) AS r FROM hops) WHERE r = 1",
+    ),
+    (true, "SELECT * FROM (SELECT *, RANK() OVER (PARTITION BY s, e ORDER BY v) AS r FROM a) WHERE r <= 2"),
+    (true, "SELECT k, e, v * 100 / SUM(v + 1) OVER (PARTITION BY e ORDER BY v) FROM a"),
+    (true, "SELECT w, MAX(v), COUNT(DISTINCT v) FROM a GROUP BY w"),
+    (true, "SELECT e, SUM(v) FROM steps GROUP BY e"),
+    (true, "SELECT e, SUM(v) FROM visits GROUP BY e"),
+    (true, "SELECT DISTINCT s FROM a"),
+    (true, "SELECT s, SUM(v) FROM (SELECT s, v FROM a UNION ALL SELECT s, v FROM rare) GROUP BY s"),
+    (
+        true,
+        "SELECT e, SUM(v) FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY e ORDER BY v, k) AS r FROM a) WHERE r <= 3 GROUP BY e",
+    ),
+    (true, "SELECT a.* FROM a JOIN (SELECT e, MAX(v) AS m FROM a GROUP BY e) x ON a.e = x.e AND a.v >= x.m"),
+    (true, "SELECT * FROM a WHERE v * 2 > (SELECT MAX(v) FROM a x WHERE x.s = a.s) + 9"),
+    (true, "SELECT * FROM a JOIN b ON a.k = b.k AND a.s = b.s"),
+    (true, "SELECT * FROM a JOIN hops h ON a.k = h.k AND a.s = h.s"),
+    (true, "SELECT * FROM a FULL JOIN rare r ON a.k = r.k AND a.s = r.s"),
+    (true, "SELECT a.s, COUNT(r.v) FROM a LEFT JOIN rare r ON a.k = r.k AND a.s = r.s GROUP BY a.s"),
+    (
+        true,
+        "SELECT a.k, a.s, a.v - x.v FROM a LEFT JOIN a x ON a.k = x.k AND a.s = x.s + INTERVAL '18' SECOND",
+    ),
+    (true, "SELECT * FROM a WHERE NOT EXISTS (SELECT * FROM rare r WHERE r.k = a.k AND r.s = a.s)"),
+    // Rows of one key come with several windows.
+    (false, "SELECT s, MAX(v) FROM steps GROUP BY s"),
+    (false, "SELECT s, SUM(v) FROM visits GROUP BY s"),
+    (false, "SELECT s, SUM(v) FROM (SELECT s, v FROM a UNION ALL SELECT s, v FROM hops) GROUP BY s"),
+    (false, "SELECT x.s, SUM(a.v) FROM a JOIN a x ON a.k = x.k AND a.s = x.e GROUP BY x.s"),
+    // Rows would appear later, or not at all.
+    (
+        false,
+        "SELECT window_end, COUNT(*) FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '9' SECOND) GROUP BY window_end",
+    ),
+    (false, "SELECT s, SUM(v) FROM (SELECT s, v FROM a UNION ALL SELECT s, v FROM b) GROUP BY s"),
+    (false, "SELECT * FROM a LEFT JOIN b ON a.k = b.k AND a.s = b.s"),
+    (false, "SELECT * FROM a LEFT JOIN a x ON a.k = x.k AND a.e = x.s"),
+    (false, "SELECT * FROM a JOIN c ON a.k = c.k AND a.s = c.s"),
+];
+
+#[test]
+fn only_the_results_of_windows_close_a_key() {
+    let endless = TABLES.replace(
+        "'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '300'",
+        "'fields.i.min' = '1'",
+    );
+    let endless = endless.replace("'fields.i.start'", "'fields.i.min'");
+    check_all("queries", &QUERIES, |(is_dropped, query)| {
+        let plan = STREAMING.table(&endless, &format!("EXPLAIN {query}"))?.concat();
+        if plan.contains("UNBOUNDED") == *is_dropped {
+            return Err(format!("{query}\n{plan}"));
+        }
+        let wanted = BATCH.table(TABLES, query)?;
+        assert!(wanted.len() > 10, "{query}");
+        let ways: [&Way; 4] = [&SINGLE_ROWS, &TINY_BUDGET, &EXPIRING, &NO_RULES];
+        in_each_way(query, &ways, &|way| same_rows(&wanted, &way.table(TABLES, query)?))
+    });
+}
