@@ -394,9 +394,10 @@ async fn say_what_went_wrong(handle: &Handle, job: JobId, restarts: &mut Restart
     };
     // Nothing to report if the cluster has shut down.
     let Ok(Some((failures, goes_on, restored))) = handle.read("failures", look).await else { return };
-    restarts.failed(failures).iter().for_each(|line| progress.say(line));
+    // Also for a quiet job, which could otherwise restart for ever without a word.
+    restarts.failed(failures).iter().for_each(|line| progress.warn(line));
     if goes_on && let Some(line) = restarts.goes_on(restored) {
-        progress.say(&line);
+        progress.warn(&line);
     }
 }
 

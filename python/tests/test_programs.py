@@ -106,6 +106,12 @@ with counts.execute_and_collect() as rows:
     assert done.stdout.split() == ["3330"] * 3, done.stderr
 
 
+def test_a_restart_is_reported_with_its_cause(tmp_path):
+    (tmp_path / "job.py").write_text(f"{START}env.enable_checkpointing(1000).from_collection([0]).map(lambda n: 1 / n).print()\nenv.execute()")
+    done = flott_run("-Drestart-strategy.type=fixed-delay", "-Drestart-strategy.fixed-delay.delay=1ms", tmp_path / "job.py")
+    assert any("ZeroDivisionError" in line and "is restarted" in line for line in done.stderr.splitlines()), done.stderr
+
+
 def test_the_name_pyflink_is_not_installed():
     done = subprocess.run([sys.executable, "-c", "import flott.datastream.api, flott.tableapi, pyflink"], capture_output=True, text=True)
     assert "No module named 'pyflink'" in done.stderr
