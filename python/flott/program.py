@@ -20,8 +20,8 @@ from .connection import Connection, connect
 from .datastream.common import Configuration, Refusing
 from .errors import Error
 from .jobs import Job
-from .shipping import Shipment
-from .stage.pickles import dump_code
+from .shipping import Shipment, need_cloudpickle
+from .stage.pickles import Pickled, dump_code
 from .tables import Table
 from .text import identifier, literal
 
@@ -154,6 +154,10 @@ class Program:
     @functools.cached_property
     def shipment(self) -> Shipment:
         return Shipment(self.connection._gateway.folder / "job", to_cluster=bool(self.connection.address))
+
+    def pickled(self, function: object) -> Pickled:
+        need_cloudpickle()
+        return Pickled(function)
 
     def store_stage(self, name: str, stage: object) -> str:
         # A job that runs may restart, and load its stages again.

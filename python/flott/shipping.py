@@ -48,6 +48,12 @@ def installed(requirements: Sequence[str], links: str = "", base: Path | None = 
     return str(folder)
 
 
+def need_cloudpickle() -> None:
+    if not find_spec("cloudpickle"):
+        sys.path.append(installed(["cloudpickle>=3"]))
+        invalidate_caches()
+
+
 def lines_of(file: Path) -> list[str]:
     """Editors and PowerShell save such files in several encodings."""
     data = file.read_bytes()
@@ -86,9 +92,7 @@ class Shipment:
         folder.mkdir()
 
     def write(self, name: str, content: Callable[[], bytes]) -> None:
-        if not find_spec("cloudpickle"):
-            sys.path.append(installed(["cloudpickle>=3"]))
-            invalidate_caches()
+        need_cloudpickle()
         try:
             (self.folder / name).write_bytes(content())
         except (TypeError, AttributeError, RecursionError) as error:

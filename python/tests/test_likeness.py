@@ -306,7 +306,7 @@ def test_rows_that_would_be_keyed_against_their_equality_are_refused(env, keys, 
 
 
 def test_a_long_map_finds_a_row_by_any_order_of_its_names():
-    store = SimpleNamespace(key=b"", cached_items=0, used_maps={})
+    store = SimpleNamespace(key=b"", cached_items=0, used_pages={})
     new, stored = PagedMap("new"), PagedMap("stored", {}, 4, 1)
     for n in range(4 * PAGE_ITEMS):
         new.put(store, Row(b=n, a=0), None)
@@ -546,3 +546,92 @@ def test_times_are_printed_as_in_java():
     type = Types.TUPLE([Types.SQL_TIMESTAMP(), Types.SQL_TIMESTAMP(), Types.SQL_TIME()])
     times = datetime(2020, 1, 1), datetime(2020, 1, 1, 1, 2, 10, 120_456), clock(1, 2, 3, 4000)
     assert type.printed(times) == "(2020-01-01 00:00:00.0,2020-01-01 01:02:10.12,01:02:03)"
+
+
+def test_a_stream_of_a_table_has_its_event_time(env, tmp_path):
+    (tmp_path / "in.csv").write_text("a,1970-01-01 00:00:01\na,1970-01-01 00:00:05\na,1970-01-01 00:00:11\n")
+    tables = StreamTableEnvironment.create(env)
+    options = f"'connector' = 'filesystem', 'path' = '{tmp_path}/in.csv', 'format' = 'csv'"
+    tables.execute_sql(f"CREATE TABLE t (k STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ({options})")
+    ones = tables.to_data_stream(tables.sql_query("SELECT ts, k FROM t")).map(lambda _: 1)
+    assert list(ones.window_all(ds.TumblingEventTimeWindows.of(10_000)).reduce(operator.add).execute_and_collect()) == [2, 1]
+
+
+def test_a_function_has_the_values_of_its_call(env):
+    elements = [[1], [2]]
+    numbers, streams = env.from_collection(elements), {}
+    elements[0][0] = 9
+    for wanted in (1, 2):
+        streams[f"n{wanted}"] = numbers.filter(lambda one: one[0] == wanted).key_by(lambda _: wanted).map(lambda _: wanted)  # noqa: B023
+    streams["later"] = numbers.map(lambda one: later(one))
+
+    def later(one):
+        return -one[0]
+
+    assert collected(**streams) == {"n1": [1], "n2": [2], "later": [-1, -2]}
+
+
+@pytest.mark.parametrize("count", [3, 2 * PAGE_ITEMS + 9])
+def test_items_of_state_change_in_place_whatever_their_number(env, count):
+    class Ageing(ds.KeyedProcessFunction):
+        def open(self, context):
+            self.list = context.get_list_state(ds.ListStateDescriptor("list", Types.PICKLED_BYTE_ARRAY()))
+            self.map = context.get_map_state(ds.MapStateDescriptor("map", Types.INT(), Types.PICKLED_BYTE_ARRAY()))
+
+        def process_element(self, value, _context):
+            if value == 0:
+                self.list.add_all([0] for _ in range(count))
+                self.map.put_all({at: [0] for at in range(count)})
+            for item in [*self.list.get(), *self.map.values()]:
+                item[0] += 1
+            yield sum(item[0] for item in [*self.list.get(), *self.map.values()])
+            # As after a restore.
+            store = self.list.store
+            store.flush()
+            store.records.clear()
+            store.load([store.key])
+
+    class Doubling(ds.ProcessAllWindowFunction):
+        def process(self, _context, elements):
+            elements.sort()
+            for element in elements:
+                element[0] *= 2
+            yield sum(element[0] for element in elements)
+
+    aged = env.from_collection(range(3)).key_by(lambda _: 0).process(Ageing())
+    window = timed(env.from_collection([[1, 0] for _ in range(count)])).window_all(ds.TumblingEventTimeWindows.of(10)).process(Doubling())
+    assert collected(aged=aged, window=window) == {"aged": [2 * count, 4 * count, 6 * count], "window": [2 * count]}
+
+
+def test_the_table_api_sorts_null_last(batch):
+    table = batch.from_elements([(1, "a"), (None, "n"), (2, "b")], ["i", "s"])
+    assert [letters(table.order_by(key)) for key in (col("i"), col("i").desc)] == ["abn", "nba"]
+
+
+def test_a_datetime_with_a_zone_does_not_depend_on_the_number_of_rows(batch):
+    noon = datetime(2026, 1, 1, 12, tzinfo=timezone(timedelta(hours=5)))
+    for count in (1, 201):
+        table = batch.from_elements([(noon,)] * count, DataTypes.ROW([DataTypes.FIELD("ts", DataTypes.TIMESTAMP(3))]))
+        assert rows_of(table.distinct()) == [(noon.astimezone().replace(tzinfo=None),)]
+
+
+def test_a_table_keeps_the_meaning_of_its_names(env):
+    tables = StreamTableEnvironment.create(env)
+    table, steps = tables.from_elements([(1,)], ["n"]), []
+    for _ in range(3):
+        tables.create_temporary_view("v", table)
+        steps.append(table := tables.sql_query("WITH w AS (SELECT n * 2 AS n FROM v) SELECT * FROM w"))
+        tables.drop_temporary_view("v")
+    assert [rows_of(step) for step in (*steps, steps[0].select(col("n") + 1))] == [[(2,)], [(4,)], [(8,)], [(3,)]]
+
+    tables.execute_sql("CREATE VIEW orders AS SELECT 'first'")
+    first = tables.from_path("orders")
+    tables.execute_sql("CREATE DATABASE other")
+    tables.use_database("other")
+    tables.execute_sql("CREATE VIEW numbers AS SELECT 1 AS n")
+    assert letters(first) + letters(first.distinct()) == "firstfirst"
+
+    derived = tables.from_path("numbers").select(col("n"))
+    tables.execute_sql("CREATE OR REPLACE VIEW numbers AS SELECT 2 AS n")
+    with pytest.raises(flott.Error, match="'numbers', which has been dropped or changed"):
+        rows_of(derived)

@@ -174,9 +174,9 @@ pub fn list(
         Listing::UserFunctions => ("function name", objects(within, &[ObjectKind::Function])?),
         Listing::Columns(name) => {
             let entry = catalogs.named(name)?;
-            let columns = Resolver::new(catalogs).columns(&entry, settings)?;
-            let columns = columns.iter().filter(|column| is_wanted(&column.name));
-            let rows: Vec<_> = columns.map(|column| describe(&entry, column)).collect();
+            let columns = Resolver::new(catalogs).timed_columns(&entry, settings)?;
+            let columns = columns.iter().filter(|(column, _)| is_wanted(&column.name));
+            let rows: Vec<_> = columns.map(|(column, is_time)| describe(&entry, column, *is_time)).collect();
             let titles = ["name", "type", "null", "key", "extras", "watermark", "comment"];
             let width = titles.len() - usize::from(entry.notes.column_comments.is_empty());
             return send(&titles[..width], &rows, false, output);
@@ -202,7 +202,7 @@ fn passes(filter: &NameFilter, name: &str) -> bool {
     ends.contains(&name.len()) != filter.is_negated
 }
 
-fn describe(entry: &Entry, column: &Column) -> Row {
+fn describe(entry: &Entry, column: &Column, is_event_time: bool) -> Row {
     let (mut ty, mut is_nullable) = (column.ty.to_string(), true);
     let [mut key, mut extra, mut watermark] = [const { String::new() }; 3];
     if let Definition::Table(table) = &entry.definition {
@@ -219,6 +219,8 @@ fn describe(entry: &Entry, column: &Column) -> Row {
             ty.push_str(" *ROWTIME*");
             watermark = entry.notes.watermark.clone();
         }
+    } else if is_event_time {
+        ty.push_str(" *ROWTIME*");
     }
     let comment = entry.notes.column_comments.get(&column.name).cloned().unwrap_or_default();
     [column.name.clone(), ty, is_nullable.to_string().to_uppercase(), key, extra, watermark, comment]

@@ -151,6 +151,7 @@ class StreamExecutionEnvironment(Refusing):
         self._program.set("python.requirements", "#".join(filter(None, [str(requirements_file_path), requirements_cache_dir])))
 
     def _source(self, node: Node) -> DataStream[Any]:
+        node.code = self._program.pickled(node.work) if isinstance(node.work, endpoints.Source) else None
         return DataStream(self, [Edge(self._program.harness.replaced(node) if self._program.harness else node)])
 
     def from_collection(self, collection: Iterable[T], type_info: OutputType = None) -> DataStream[T]:

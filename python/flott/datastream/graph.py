@@ -51,6 +51,8 @@ class Node:
     type: TypeInformation
     inputs: Sequence[Edge] = ()
     watermarks: WatermarkStrategy | None = None
+    # What tasks get in place of `work`, if that has code.
+    code: Any = None
     name: str | None = None
     uid: str | None = None
     tasks: int | None = None

@@ -104,7 +104,7 @@ class DataStream(Settings, Generic[T]):
         return self._env
 
     def _then(self, kind: str, work: operators.Operator, type: OutputType, watermarks: WatermarkStrategy | None = None) -> DataStream[Any]:
-        return DataStream(self._env, [Edge(Node(kind, work, given(type), self._edges, watermarks))])
+        return DataStream(self._env, [Edge(Node(kind, work, given(type), self._edges, watermarks, self._env._program.pickled(work)))])
 
     def _routed(self, route: str, key: Any = None, input: int = 0) -> list[Edge]:
         return [edge._replace(route=route, key=key, input=input) for edge in self._edges]
@@ -135,7 +135,8 @@ class DataStream(Settings, Generic[T]):
 
     def key_by(self, key_selector: Callable[[T], object] | Function, key_type: OutputType = None) -> KeyedStream[T]:
         kind_of("key_by", key_selector, "get_key")
-        return KeyedStream(self._env, [edge._replace(key_type=given(key_type)) for edge in self._routed("key", key_selector)])
+        edges = self._routed("key", self._env._program.pickled(key_selector))
+        return KeyedStream(self._env, [edge._replace(key_type=given(key_type)) for edge in edges])
 
     def window_all(self, window_assigner: WindowAssigner) -> WindowedStream[T]:
         return WindowedStream(self.key_by(lambda _: 0), window_assigner, has_key=False)
@@ -170,7 +171,7 @@ class DataStream(Settings, Generic[T]):
         stream = self._without_key()
         if any(edge.route != "forward" for edge in stream._edges):
             stream = stream._then("route", operators.Identity(), self.get_type())
-        node = Node(kind, work, self.get_type(), stream._edges)
+        node = Node(kind, work, self.get_type(), stream._edges, code=self._env._program.pickled(work) if isinstance(work, Sink) else None)
         self._env._sinks.append(node)
         return DataStreamSink(node)
 

@@ -12,6 +12,7 @@ from ..errors import warn
 from ..stage.chain import Chain, Link, Output, TableRows
 from ..stage.endpoints import SinkStage, SourceStage
 from ..stage.operators import AsyncCalls, Identity, Operator, Spread
+from ..stage.pickles import Pickled
 from ..stage.windowing import Windows
 from ..text import identifier, literal, with_clause
 from .common import Unsupported, WatermarkStrategy
@@ -86,6 +87,8 @@ def digest(text: str) -> str:
 
 def outline(part: Any) -> object:
     """What tells a key selector, a window or a source from its neighbours, and is the same in every version of Python."""
+    if isinstance(part, Pickled):
+        return outline(part.value)
     if isinstance(part, TableSource):
         return [options.get("topic") or options.get("topic-pattern") for options in part.options]
     if isinstance(part, Windows):
@@ -136,7 +139,7 @@ class Translation:
         return (node.uid or f"{node.kind}-{self.paths.get(node) or self.path(node)}").lower()
 
     def name(self, node: Node) -> str:
-        """Names its state. Without a uid, an edit of what precedes it gives it another name, and so never another's state."""
+        """Names its state. Without a uid, an edit of what precedes it gives it another name. Twins are told apart by their order."""
         if node not in self.names:
             stem = self.stem(node)
             self.counts[stem] += 1
@@ -157,7 +160,7 @@ class Translation:
         elif isinstance(node.work, TableSource):
             self.add_table(node, node.work)
         elif isinstance(node.work, Source):
-            stage = self.store(self.name(node), SourceStage(self.name(node), node.work, node.type))
+            stage = self.store(self.name(node), SourceStage(self.name(node), node.code or node.work, node.type))
             options = {"connector": "python", "stage": stage, "scan.bounded": str(node.work.is_bounded).lower(), "scan.parallelism": "1"}
             self.create_table(self.name(node), ["v BYTES"], options)
         else:
@@ -194,7 +197,7 @@ class Translation:
         return node.tasks in (None, before.stage.tasks) and (before.watermarks is None or node.work.keeps_rows)
 
     def add_operator(self, node: Node) -> None:
-        link, first = Link(node.work, makes_watermarks=bool(node.watermarks)), node.inputs[0]
+        link, first = Link(node.code or node.work, makes_watermarks=bool(node.watermarks)), node.inputs[0]
         if self.is_chained(node):
             before = self.places[first.node]
             before.link.readers.append((first.tag, link))
@@ -286,7 +289,7 @@ class Translation:
     def add_sink(self, node: Node) -> None:
         name, work, type = self.name(node), node.work, node.type
         if isinstance(work, Sink):
-            columns = Columns([("v", "BYTES")], tuple, {"connector": "python", "stage": self.store(name, SinkStage(name, work))})
+            columns = Columns([("v", "BYTES")], tuple, {"connector": "python", "stage": self.store(name, SinkStage(name, node.code or work))})
             rows = " UNION ALL ".join(f"SELECT v FROM ({self.pickles(edge)})" for edge in node.inputs)
         else:
             printing = Columns([("line", "STRING")], lambda value: (work + type.printed(value),), {"connector": "python"})

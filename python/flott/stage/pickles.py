@@ -11,6 +11,7 @@ from datetime import date, datetime, timezone
 from decimal import Decimal
 from functools import lru_cache
 from numbers import Number
+from types import CodeType, FunctionType
 from typing import Any
 from zlib import crc32
 
@@ -157,26 +158,59 @@ class Apart:
         self.value = value
 
 
-def dump_code(value: object) -> bytes:
-    """With the functions and classes of the main program, which no worker can import."""
-    used: set[str] = set()
+class Pickled:
+    """A function as it was when an operator got it. As in PyFlink, it does not see what a loop assigns to its variables later."""
+
+    def __init__(self, value: object) -> None:
+        self.value, self.classes = value, set[str]()
+        try:
+            self.stored: bytes | None = with_code(value, self.classes, is_early=True)
+        except (*UNPICKLABLE, NameError, ValueError):
+            # It is pickled with its job: a name may be defined by then, and an error is reported there.
+            self.stored = None
+
+
+def global_names(code: CodeType) -> set[str]:
+    import dis
+
+    own = {one.argval for one in dis.get_instructions(code) if one.opname == "LOAD_GLOBAL"}
+    return own.union(*(global_names(inner) for inner in code.co_consts if isinstance(inner, CodeType)))
+
+
+def check_defined(function: FunctionType) -> None:
+    """An empty cell raises ValueError."""
+    for cell in function.__closure__ or ():
+        _ = cell.cell_contents
+    if missing := global_names(function.__code__).difference(function.__globals__, function.__builtins__):
+        raise NameError(missing)
+
+
+def with_code(value: object, classes: set[str], is_early: bool = False) -> bytes:
+    """Adds the names of the main program's classes that it holds."""
 
     class Noting(library("cloudpickle").Pickler):  # type: ignore[misc]
         def reducer_override(self, part: object) -> Any:
-            if type(part) is Apart:
-                Noting(own := io.BytesIO()).dump(part.value)
-                return pickle.loads, (own.getvalue(),)
+            if type(part) is Pickled and part.stored:
+                classes.update(part.classes)
+                return pickle.loads, (part.stored,)
+            if isinstance(part, Apart | Pickled):
+                return pickle.loads, (with_code(part.value, classes),)
             if isinstance(part, type) and part.__module__ == "__main__" and "." not in part.__qualname__:
                 MAIN_CLASSES[part.__qualname__] = part
-                used.add(part.__qualname__)
+                classes.add(part.__qualname__)
+            elif is_early and isinstance(part, FunctionType) and (part.__module__ == "__main__" or "<" in part.__qualname__):
+                check_defined(part)
             return super().reducer_override(part)
 
-    buffer = io.BytesIO()
-    pickle.dump(sys.version_info[:2], buffer)
-    pickler = Noting(buffer)
-    pickler.dump(value)
-    pickler.dump({name: one for name, one in MAIN_CLASSES.items() if name in used or vars(sys.modules["__main__"]).get(name) is one})
+    Noting(buffer := io.BytesIO()).dump(value)
     return buffer.getvalue()
+
+
+def dump_code(value: object) -> bytes:
+    """With the functions and classes of the main program, which no worker can import."""
+    stored = with_code(value, used := set[str]())
+    classes = {name: one for name, one in MAIN_CLASSES.items() if name in used or vars(sys.modules["__main__"]).get(name) is one}
+    return pickle.dumps(sys.version_info[:2]) + with_code(classes, set()) + stored
 
 
 def load_code(stored: bytes) -> Any:
@@ -184,8 +218,6 @@ def load_code(stored: bytes) -> Any:
     written, own = (".".join(map(str, version)) for version in (pickle.load(buffer), sys.version_info[:2]))
     if written != own:
         raise Refusal(f"the job was submitted with Python {written}, but runs on {own}; set 'python.executable' to a Python {written}")
-    unpickler = pickle.Unpickler(buffer)
-    value = unpickler.load()
-    # State names such classes, so that a later version of the program gets it as its own.
-    vars(sys.modules["__main__"]).update(unpickler.load())
-    return value
+    # State names such classes, so that a later version of the program gets it as its own. The value's copies of their methods win.
+    vars(sys.modules["__main__"]).update(pickle.load(buffer))
+    return pickle.load(buffer)

@@ -10,7 +10,7 @@ from weakref import WeakSet
 from flott_host.pyflink import Refusal
 
 from .channel import FETCH, VALUE, Channel
-from .pickles import UNPICKLABLE, NameOrders, checked, dumps, key_bytes, stable_hash
+from .pickles import IMMUTABLE, UNPICKLABLE, NameOrders, checked, dumps, key_bytes, stable_hash
 
 Record = dict[Any, Any]
 
@@ -20,6 +20,8 @@ KEY_FORM = "$key"
 # The cache is emptied beyond this many records, or once the process has grown by so much.
 CACHED_MAX = 500_000
 GROWTH_BYTES_MAX = 256 << 20
+# Reading a list or a map keeps so many of its pages decoded. The others are written as they leave, if they have changed.
+READ_PAGES_MAX = 1024
 
 
 def resident_bytes() -> int:
@@ -50,7 +52,7 @@ class Store:
         self.records: dict[bytes, Record] = {}
         self.used: set[bytes] = set()
         self.orders = NameOrders()
-        self.used_maps: dict[PagedMap, bytes] = {}
+        self.used_pages: dict[PagedMap | PagedList, bytes] = {}
         self.views: WeakSet[ListView] = WeakSet()
         # The key, slot and number of each page of a cleared list that a view may still read.
         self.cleared: set[tuple[bytes, Any, int]] = set()
@@ -78,7 +80,7 @@ class Store:
     def release(self, key: bytes, slot: Any, page: int) -> None:
         """Before a page of a cleared list is removed or written anew, the views that are left copy it."""
         self.cleared.remove((key, slot, page))
-        if readers := [view for view in self.views_of(key, slot) if page < view.pages and page not in view.copies]:
+        if readers := [view for view in self.views_of(key, slot) if view.needs_copy(page)]:
             stored = self.channel.fetch(key, page_name(slot, page))
             for view in readers:
                 view.copies[page] = stored
@@ -101,7 +103,7 @@ class Store:
 
     def flush(self) -> None:
         self.remove_cleared()
-        for paged, key in self.used_maps.items():
+        for paged, key in self.used_pages.items():
             paged.flush(self, key)
         add, records = self.channel.add, self.records
         for key in self.used:
@@ -113,19 +115,33 @@ class Store:
                     checked(data, label(slot))
                 raise
         self.used.clear()
-        self.used_maps.clear()
+        self.used_pages.clear()
 
 
 def page_name(slot: Any, page: int) -> bytes:
     return b"%d " % page + key_bytes(slot)
 
 
+def may_change(values: Iterable[Any]) -> bool:
+    return not all(type(one) in IMMUTABLE or type(one) is tuple and IMMUTABLE.issuperset(map(type, one)) for one in values)
+
+
 class PagedList:
-    """Pickles hold its fields. A full page is written once, and is not cached."""
+    """A page is cached if its items can change in place."""
 
     def __init__(self, slot: Any) -> None:
-        self.slot, self.pages = slot, 0
-        self.tail: list[Any] = []
+        self.__setstate__({"slot": slot, "pages": 0, "tail": []})
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {"slot": self.slot, "pages": self.pages, "tail": self.tail}
+
+    def __setstate__(self, stored: dict[str, Any]) -> None:
+        self.slot, self.pages = stored["slot"], int(stored["pages"])
+        self.tail: list[Any] = stored["tail"]
+        # The items of each, and the hash of what is stored.
+        self.cached: dict[int, tuple[list[Any], int | None]] = {}
+        self.used: set[int] = set()
+        self.is_dropped = False
 
     def __len__(self) -> int:
         return self.pages * PAGE_ITEMS + len(self.tail)
@@ -135,13 +151,46 @@ class PagedList:
         if len(self.tail) == PAGE_ITEMS:
             if (store.key, self.slot, self.pages) in store.cleared:
                 store.release(store.key, self.slot, self.pages)
-            store.channel.add(VALUE, store.key, page_name(self.slot, self.pages), checked(self.tail, label(self.slot)))
+            if may_change(self.tail):
+                self.keep(store, store.key, self.pages, self.tail, None)
+            else:
+                store.channel.add(VALUE, store.key, page_name(self.slot, self.pages), checked(self.tail, label(self.slot)))
             self.pages, self.tail = self.pages + 1, []
+
+    def keep(self, store: Store, key: bytes, number: int, items: list[Any], stored_hash: int | None) -> None:
+        if len(self.cached) >= READ_PAGES_MAX:
+            self.write(store, key, oldest := next(iter(self.cached)))
+            del self.cached[oldest]
+        else:
+            store.cached_items += PAGE_ITEMS
+        self.cached[number] = items, stored_hash
+        self.use(store, key, number)
+
+    def use(self, store: Store, key: bytes, number: int) -> None:
+        if not self.is_dropped:
+            self.used.add(number)
+            store.used_pages[self] = key
+
+    def write(self, store: Store, key: bytes, number: int) -> None:
+        if number in self.used:
+            self.used.remove(number)
+            items, stored_hash = self.cached[number]
+            if hash(page := checked(items, label(self.slot))) != stored_hash:
+                store.channel.add(VALUE, key, page_name(self.slot, number), page)
+                self.cached[number] = items, hash(page)
+
+    def flush(self, store: Store, key: bytes) -> None:
+        for number in list(self.used):
+            self.write(store, key, number)
 
     def view(self, store: Store) -> list[Any] | ListView:
         return ListView(self, store) if self.pages else self.tail.copy()
 
     def drop(self, store: Store) -> None:
+        self.is_dropped = True
+        self.used.clear()
+        store.used_pages.pop(self, None)
+        store.cached_items -= PAGE_ITEMS * len(self.cached)
         if self.pages and store.views_of(store.key, self.slot):
             # Most views are gone by the next batch, and then nothing is copied.
             store.cleared.update((store.key, self.slot, page) for page in range(self.pages))
@@ -154,7 +203,7 @@ class ListView:
     """The items of a long list at one moment, read a page at a time."""
 
     def __init__(self, of: PagedList, store: Store) -> None:
-        self.slot, self.channel, self.key, self.pages, self.tail = of.slot, store.channel, store.key, of.pages, of.tail.copy()
+        self.of, self.store, self.slot, self.key, self.pages, self.tail = of, store, of.slot, store.key, of.pages, of.tail.copy()
         self.last: tuple[int, list[Any]] = -1, []
         self.copies: dict[int, bytes] = {}
         store.views.add(self)
@@ -166,11 +215,24 @@ class ListView:
         for page in range(self.pages + 1):
             yield from self.page(page)
 
+    def needs_copy(self, number: int) -> bool:
+        return number < self.pages and number not in self.copies and number not in self.of.cached
+
     def page(self, number: int) -> list[Any]:
+        of, store = self.of, self.store
         if number == self.pages:
             return self.tail
+        # A view may outlast its list, or the cache's copy of it.
+        is_live = store.records.get(self.key, {}).get(self.slot) is of
+        if number in of.cached:
+            if is_live:
+                of.use(store, self.key, number)
+            return of.cached[number][0]
         if self.last[0] != number:
-            self.last = number, pickle.loads(self.copies.get(number) or self.channel.fetch(self.key, page_name(self.slot, number)))
+            stored = self.copies.get(number) or store.channel.fetch(self.key, page_name(self.slot, number))
+            self.last = number, pickle.loads(stored)
+            if is_live and may_change(self.last[1]):
+                of.keep(store, self.key, number, self.last[1], hash(stored))
         return self.last[1]
 
     def __getitem__(self, at: Any) -> Any:
@@ -193,6 +255,8 @@ class PagedMap:
         self.sorts_names = sorts_names or count == 1
         self.pages: dict[int, dict[Any, Any]] = {}
         self.used: set[int] = set()
+        # Of what is stored of the cached pages.
+        self.hashes: dict[int, int] = {}
         self.has_lost_pages = False
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -214,7 +278,7 @@ class PagedMap:
             self.pages[number] = self.stored(store, number)
             store.cached_items += PAGE_ITEMS // 4
         self.used.add(number)
-        store.used_maps[self] = store.key
+        store.used_pages[self] = store.key
         return self.pages[number]
 
     def page_of(self, store: Store, key: Any) -> dict[Any, Any]:
@@ -261,14 +325,34 @@ class PagedMap:
                 if self.has_lost_pages:
                     raise Refusal(f"{label(self.slot)} was cleared while it was read; copy it first, with list(state.items())")
                 if self.size:
-                    yield from list((self.page(store, number) if number in self.pages else self.stored(store, number)).items())
+                    yield from self.read(store, number)
         finally:
             self.readers -= 1
 
+    def read(self, store: Store, number: int) -> Iterator[tuple[Any, Any]]:
+        if is_new := number not in self.pages:
+            page = self.stored(store, number)
+            if not may_change(page.values()):
+                yield from list(page.items())
+                return
+            self.pages[number], self.hashes[number] = page, hash(checked(page, label(self.slot)))
+            store.cached_items += PAGE_ITEMS // 4
+        key = store.key
+        yield from list(self.page(store, number).items())
+        if is_new and len(self.pages) > READ_PAGES_MAX and number in self.used:
+            self.write(store, key, number)
+            self.used.remove(number)
+            del self.pages[number], self.hashes[number]
+
+    def write(self, store: Store, key: bytes, number: int) -> None:
+        stored = checked(self.pages[number], label(self.slot)) if self.pages[number] else b""
+        if hash(stored) != self.hashes.get(number):
+            store.channel.add(VALUE, key, page_name(self.slot, number), stored)
+            self.hashes[number] = hash(stored)
+
     def flush(self, store: Store, key: bytes) -> None:
         for number in self.used:
-            page = self.pages[number]
-            store.channel.add(VALUE, key, page_name(self.slot, number), checked(page, label(self.slot)) if page else b"")
+            self.write(store, key, number)
         self.used.clear()
 
     def drop(self, store: Store) -> None:

@@ -16,6 +16,7 @@ from ..datastream.graph import Query
 from ..datastream.streams import DataStream
 from ..datastream.translation import TIME, Translation, with_watermarks
 from ..datastream.typeinfo import TypeInformation, Types
+from ..errors import warn
 from ..text import identifier
 from .expressions import Expression, text_of
 from .schema import ResolvedSchema, Schema
@@ -76,6 +77,16 @@ def inferred(values: Sequence[Any], names: Sequence[str] = ()) -> TypeInformatio
     return TypeInformation(max(kinds))
 
 
+def in_local_time(rows: Sequence[Any], type: TypeInformation) -> Sequence[Any]:
+    """As in PyFlink, a TIMESTAMP gets the machine's time of a datetime with a zone."""
+    places = {at for at, (_, ty) in enumerate(type.columns()) if re.match(r"TIMESTAMP\b(?!.*LOCAL)", ty)}
+
+    def local(at: int, value: Any) -> Any:
+        return value.astimezone().replace(tzinfo=None) if at in places and getattr(value, "tzinfo", None) else value
+
+    return [tuple(local(at, value) for at, value in enumerate(row)) for row in rows] if places else rows
+
+
 def values_query(rows: Sequence[Sequence[Any]], type: TypeInformation) -> str | None:
     """None for what is better sent as a stream."""
     if not 0 < len(rows) <= 200 or any(isinstance(value, Row | tuple | list | Mapping) for row in rows for value in row):
@@ -87,10 +98,11 @@ def values_query(rows: Sequence[Sequence[Any]], type: TypeInformation) -> str | 
 def to_stream(view: str, schema: ResolvedSchema, with_kinds: bool) -> tuple[Query, TypeInformation]:
     names = schema.get_column_names()
     if len(schema._times) > 1:
-        raise ValueError(f"a stream has one event time, but the table has {', '.join(schema._times)}; cast the others to TIMESTAMP")
+        warn(f"the stream has no event time, since its table has several: {', '.join(schema._times)}; cast all but one to TIMESTAMP")
+    time = schema._times[0] if len(schema._times) == 1 else None
     rows = f"TABLE(TO_CHANGELOG(TABLE {view}, op => DESCRIPTOR({identifier(KIND)})))" if with_kinds else view
     types = [TypeInformation(str(type).removesuffix(" NOT NULL")) for type in schema.get_column_data_types()]
-    query = Query(f"SELECT * FROM {rows}", [KIND] * with_kinds + names, next(iter(schema._times), None), has_kind=with_kinds)
+    query = Query(f"SELECT * FROM {rows}", [KIND] * with_kinds + names, time, has_kind=with_kinds)
     return query, Types.ROW_NAMED(names, types)
 
 

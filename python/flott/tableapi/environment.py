@@ -19,6 +19,7 @@ from ..errors import Error
 from ..program import MODE, JobExecutionResult, Program
 from ..text import TOKENS, identifier, is_ordered, literal, with_clause
 from . import conversions, ordering
+from .bindings import Bindings
 from .results import TableResult
 from .schema import CatalogDescriptor, Schema, TableDescriptor
 from .table import StatementSet, Table
@@ -126,7 +127,7 @@ def listing(statement: str) -> Any:
 
 def dropping(kind: str) -> Any:
     def drop(self: TableEnvironment, path: str, *_: object) -> bool:
-        self._program.run(f"DROP {kind} IF EXISTS {self._path(path)}")
+        self._bindings.run(f"DROP {kind} IF EXISTS {self._path(path)}")
         return True
 
     return drop
@@ -135,6 +136,7 @@ def dropping(kind: str) -> Any:
 class TableEnvironment(Refusing):
     def __init__(self, streams: StreamExecutionEnvironment) -> None:
         self._streams, self._program = streams, streams._program
+        self._bindings = Bindings(self._program)
         self._pipelines: list[StatementSet] = []
         # The tables that have an order, by the last name of each view of them.
         self._ordered: dict[str, Table] = {}
@@ -190,7 +192,7 @@ class TableEnvironment(Refusing):
             return self._submit([stmt])
         if found := re.fullmatch(r"(?is)\s*set\s+'([^']*)'\s*=\s*'([^']*)'[\s;]*", stmt):
             self._program.set(found[1], found[2])
-        return self._select(stmt) if re.match(IS_QUERY, bare) else TableResult(self._program.run(stmt))
+        return self._select(stmt) if re.match(IS_QUERY, bare) else TableResult(self._bindings.run(stmt))
 
     def sql_update(self, stmt: str) -> None:
         """Of PyFlink 1. An INSERT waits for `execute`."""
@@ -230,7 +232,7 @@ class TableEnvironment(Refusing):
         return self.from_path(name)
 
     def create_table(self, path: str, descriptor: TableDescriptor, ignoreIfExists: bool = False, kind: str = "TABLE") -> None:
-        self._program.run(f"CREATE {kind} {'IF NOT EXISTS ' * ignoreIfExists}{self._path(path)} {descriptor._sql()}")
+        self._bindings.run(f"CREATE {kind} {'IF NOT EXISTS ' * ignoreIfExists}{self._path(path)} {descriptor._sql()}")
 
     def create_temporary_table(self, path: str, descriptor: TableDescriptor, ignoreIfExists: bool = False) -> None:
         self.create_table(path, descriptor, ignoreIfExists, "TEMPORARY TABLE")
@@ -239,7 +241,7 @@ class TableEnvironment(Refusing):
         self.create_temporary_table(name, table_source)
 
     def create_view(self, view_path: str, table: Table, ignore_if_exists: bool = False) -> None:
-        self._program.run(f"CREATE VIEW {'IF NOT EXISTS ' * ignore_if_exists}{self._path(view_path)} AS {table._query}")
+        self._program.run(f"CREATE VIEW {'IF NOT EXISTS ' * ignore_if_exists}{self._path(view_path)} AS {table._sql}")
 
     def create_catalog(self, catalog_name: str, catalog_descriptor: CatalogDescriptor) -> None:
         self._program.run(f"CREATE CATALOG {identifier(catalog_name)} {with_clause(catalog_descriptor._options)}")
@@ -250,7 +252,8 @@ class TableEnvironment(Refusing):
     def create_temporary_view(self, view_path: str, table_or_data_stream: Table | DataStream[Any], *fields_or_schema: Any) -> None:
         table = table_or_data_stream
         table = table if isinstance(table, Table) else self._from_stream(table, fields_or_schema)
-        self._program.run(f"CREATE TEMPORARY VIEW {self._path(view_path)} AS SELECT * FROM {table}")
+        self._bindings.run(f"CREATE TEMPORARY VIEW {self._path(view_path)} AS SELECT * FROM {table}")
+        self._bindings.named[last_name(self._path(view_path))] = str(table)
         if table._order:
             self._ordered[last_name(self._path(view_path))] = table
 
@@ -286,10 +289,10 @@ class TableEnvironment(Refusing):
         return str(self._program.run("SHOW CURRENT DATABASE").rows()[0][0])
 
     def use_catalog(self, catalog_name: str) -> None:
-        self._program.run(f"USE CATALOG {identifier(catalog_name)}")
+        self._bindings.run(f"USE CATALOG {identifier(catalog_name)}")
 
     def use_database(self, database_name: str) -> None:
-        self._program.run(f"USE {identifier(database_name)}")
+        self._bindings.run(f"USE {identifier(database_name)}")
 
     def add_python_file(self, file_path: str) -> None:
         self._streams.add_python_file(file_path)
@@ -308,8 +311,8 @@ class TableEnvironment(Refusing):
             names = conversions.names_of(rows, schema or ()) if rows else ()
             rows = [conversions.aligned(row, names) for row in rows]
             type = conversions.inferred(rows, names)
-        query = conversions.values_query(rows, type)
-        return Table(self, query) if query else self._from_stream(self._streams.from_collection(rows, type), ())
+        query = conversions.values_query(local := conversions.in_local_time(rows, type), type)
+        return Table(self, query) if query else self._from_stream(self._streams.from_collection(local, type), ())
 
     def from_pandas(self, pdf: Any, schema: Any = None, splits_num: int = 1) -> Table:
         stored = self._program.connection.from_frame(pdf.rename(columns=str).reset_index(drop=True))

@@ -49,6 +49,12 @@ def split(key: str) -> tuple[str, str]:
     return (key[: at.start()].strip(), at[0].rstrip()) if at else (key, "")
 
 
+def with_high_nulls(key: str) -> str:
+    """Unlike SQL, PyFlink's Table API sorts NULL above all values."""
+    direction = split(key)[1].upper()
+    return key if "NULLS" in direction else f"{key} NULLS {'FIRST' if 'DESC' in direction else 'LAST'}"
+
+
 def by_keys(rows: str, keys: Sequence[tuple[str, str]], selected: str = "*") -> Order:
     columns = ", ".join(f"{key} AS {hidden(at)}" for at, (key, _) in enumerate(keys))
     return Order(f"SELECT {selected}, {columns} FROM {rows}", [direction for _, direction in keys])

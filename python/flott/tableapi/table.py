@@ -81,7 +81,7 @@ class Sorting(NamedTuple):
 class Table(Refusing):
     def __init__(self, env: TableEnvironment, query: str, sorting: Sorting | None = None, view: str | None = None) -> None:
         self._env, self._query, self._sorting = env, query, sorting
-        self._name = view
+        self._name, self._changes, self._databases = view, len(env._bindings.changes), len(env._bindings.databases)
         self._order = sorting.order if sorting else None
         if not sorting:
             str(self)
@@ -89,11 +89,28 @@ class Table(Refusing):
     # A frame of `cached_property` would be reported as the place of a mistake.
     @property
     def _view(self) -> str:
+        bindings = self._env._bindings
         if not self._name:
-            view = self._env._unnamed()
-            self._env._program.run(f"CREATE TEMPORARY VIEW {view} AS {self._query}")
-            self._name = view
-        return self._name
+            view, query = self._env._unnamed(), bindings.kept(self._query, self._changes)
+            self._env._program.run(f"CREATE TEMPORARY VIEW {view} AS {query}")
+            self._name, bindings.queries[view] = view, query
+        bindings.check(self._name)
+        return f"{database}.{self._name}" if (database := self._former_database()) else self._name
+
+    def _former_database(self) -> str | None:
+        # The views of streams are defined anew for each job, in the current database.
+        may_read_streams = self._env._streams._tables and "UnnamedTable$" in self._query
+        return None if may_read_streams else self._env._bindings.former_database(self._databases)
+
+    @property
+    def _sql(self) -> str:
+        """Its query for a statement of now."""
+        self._env._bindings.check(self._name)
+        if not self._former_database():
+            return self._env._bindings.kept(self._query, self._changes)
+        if self._order:
+            raise Error("the table was sorted in another database; sort it after the change of the database", {"code": "unsupported"})
+        return f"SELECT * FROM {self}"
 
     def __str__(self) -> str:
         if self._order:
@@ -314,7 +331,7 @@ class Table(Refusing):
     intersect, intersect_all = functools.partialmethod(_with, "INTERSECT"), functools.partialmethod(_with, "INTERSECT ALL")
 
     def order_by(self, *fields: Expression) -> Table:
-        keys = [text_of(expression(one)) for one in fields]
+        keys = [ordering.with_high_nulls(text_of(expression(one))) for one in fields]
         query = f"SELECT * FROM {self} ORDER BY {', '.join(keys)}"
         order = ordering.by_keys(str(self), list(map(ordering.split, keys)))
         if PLUS in query:
@@ -352,24 +369,24 @@ class Table(Refusing):
         print(self._schema)
 
     def explain(self, *extra_details: object) -> str:
-        return self._env.explain_sql(self._query)
+        return self._env.explain_sql(self._sql)
 
     def print_explain(self, *extra_details: object) -> None:
         print(self.explain())
 
     def execute(self) -> TableResult:
-        return self._env._select(self._query)
+        return self._env._select(self._sql)
 
     def to_pandas(self) -> Any:
         self._env._streams._translate()
-        return self._env._program.query(self._query).pandas()
+        return self._env._program.query(self._sql).pandas()
 
     def _insert(self, target: str | TableDescriptor, overwrite: bool) -> str:
         if isinstance(target, TableDescriptor):
             descriptor, target = target, self._env._unnamed()
             own = Schema().from_fields(self._names(), self._schema.get_column_data_types())
             self._env._program.run(f"CREATE TEMPORARY TABLE {target} {descriptor._sql(own)}")
-        return f"INSERT {'OVERWRITE' if overwrite else 'INTO'} {self._env._path(target)} {self._query}"
+        return f"INSERT {'OVERWRITE' if overwrite else 'INTO'} {self._env._path(target)} {self._sql}"
 
     def execute_insert(self, table_path_or_descriptor: str | TableDescriptor, overwrite: bool = False) -> TableResult:
         return self._env._submit([self._insert(table_path_or_descriptor, overwrite)])

@@ -44,7 +44,13 @@ impl Outline {
 impl Planner<'_> {
     /// Validates a definition and returns its columns.
     pub fn columns(&self, object: Object<'_>) -> Result<Vec<Column>> {
-        Binder::new(self).columns(object)
+        Ok(self.timed_columns(object)?.into_iter().map(|(column, _)| column).collect())
+    }
+
+    /// The same, each with whether it is an event time.
+    pub fn timed_columns(&self, object: Object<'_>) -> Result<Vec<(Column, bool)>> {
+        let fields = Binder::new(self).fields(object)?.into_iter();
+        Ok(fields.map(|field| (Column::new(field.name, field.ty), field.role.is_row_time())).collect())
     }
 
     pub fn query(&self, query: &ast::Query) -> Result<Plan> {

@@ -11,6 +11,7 @@ use flott_schema::sync::lock;
 use flott_schema::{Context, Error, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
 use flott_syntax::{ObjectKind, located};
+use flott_types::Column;
 use flott_types::connector::TableConnector;
 use flott_udf::Declared;
 
@@ -81,11 +82,16 @@ impl<'a> Resolver<'a> {
     }
 
     /// Validates a definition, and returns its columns. A table's references need not have values yet.
-    pub fn columns(&self, entry: &Entry, settings: &Resolved) -> Result<Vec<flott_types::Column>> {
+    pub fn columns(&self, entry: &Entry, settings: &Resolved) -> Result<Vec<Column>> {
+        Ok(self.timed_columns(entry, settings)?.into_iter().map(|(column, _)| column).collect())
+    }
+
+    /// The same, each with whether it is an event time.
+    pub fn timed_columns(&self, entry: &Entry, settings: &Resolved) -> Result<Vec<(Column, bool)>> {
         if entry.home().is_some() && self.known(Space::Relations, &entry.path).is_none() {
             self.assume(entry.clone())?;
         }
-        self.planner(settings).columns(entry.object()?)
+        self.planner(settings).timed_columns(entry.object()?)
     }
 
     /// The database in which the names in `view` are resolved.

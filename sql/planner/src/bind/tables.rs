@@ -35,15 +35,14 @@ struct Declared {
 }
 
 impl Binder<'_> {
-    pub fn columns(&mut self, object: Object<'_>) -> Result<Vec<Column>> {
+    pub fn fields(&mut self, object: Object<'_>) -> Result<Vec<Field>> {
         self.only_describes = true;
-        let fields = match object {
+        Ok(match object {
             Object::Table(table) => {
                 self.info(table, &BTreeMap::new(), false).and_then(|_| self.declared(table))?.fields
             }
             Object::View(view) => self.view(view)?.fields,
-        };
-        Ok(fields.into_iter().map(|field| Column::new(field.name, field.ty)).collect())
+        })
     }
 
     /// Also returns the catalog and database that may qualify its columns.

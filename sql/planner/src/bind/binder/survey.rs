@@ -77,7 +77,7 @@ impl Planner<'_> {
     }
 
     pub fn survey_definition(&self, object: Object<'_>) -> Survey {
-        self.survey(|binder| binder.columns(object).map(drop))
+        self.survey(|binder| binder.fields(object).map(drop))
     }
 
     /// A table as its connector sees it.
