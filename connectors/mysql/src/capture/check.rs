@@ -156,9 +156,13 @@ pub fn is_logged(status: &TextRow, database: &str) -> bool {
     if status.text(2).is_empty() { !lists(3) } else { lists(2) }
 }
 
+pub fn logs_cascades(server: &Server) -> bool {
+    server.variable("innodb_native_foreign_keys") == "OFF"
+}
+
 /// `table` is quoted.
 pub fn has_unlogged_cascades(server: &mut Server, table: &str) -> Result<bool> {
-    if server.variable("innodb_native_foreign_keys") == "OFF" {
+    if logs_cascades(server) {
         return Ok(false);
     }
     // MariaDB's catalog hides foreign keys from a user who may only read.

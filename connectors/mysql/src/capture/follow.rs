@@ -140,7 +140,9 @@ impl Inspector for Source {
         let within = format!("TABLE_SCHEMA IN ({})", schemas.join(", "));
         let mut collations = BTreeMap::<_, Vec<String>>::new();
         for row in self.catalog(
-            "COLUMN_NAME, COLUMN_TYPE, PRIVILEGES, COLLATION_NAME",
+            // MariaDB spells a missing default as 'NULL'.
+            "COLUMN_NAME, COLUMN_TYPE, PRIVILEGES, COLLATION_NAME,
+             IS_NULLABLE = 'NO' OR COLUMN_DEFAULT <> 'NULL' OR EXTRA LIKE '%GENERATED%'",
             "COLUMNS",
             &format!("{within} ORDER BY ORDINAL_POSITION"),
         )? {
@@ -151,7 +153,7 @@ impl Inspector for Source {
                 field,
                 id: 0,
                 version: 0,
-                is_filled: false,
+                is_filled: row.text(6) == "1",
                 logged: String::new(),
             });
             if !row.text(4).contains("select") && table.obstacles.is_empty() {

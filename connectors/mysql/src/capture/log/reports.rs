@@ -2,6 +2,7 @@
 
 use flott_cdc::Event;
 
+use super::super::check::logs_cascades;
 use super::super::schema::{Alteration, Layout, Statement, TableName, same_name};
 use super::Log;
 
@@ -41,6 +42,10 @@ impl Log<'_> {
                         Alteration::RenameTable(to) => replaced(to),
                         Alteration::Drop(column) => self.report(name, Event::ColumnDropped(column.clone())),
                         Alteration::DropIndex(index) => self.report(name, Event::IndexDropped(index.clone())),
+                        // It may be gone by the time that the catalog is read.
+                        Alteration::AddsCascade if !logs_cascades(&self.server) => {
+                            self.doubt(name, "a foreign key of it has cascaded without events")
+                        }
                         Alteration::MovesRows(None) => {
                             self.report(name, Event::Emptied("ALTER TABLE has removed rows".into()))
                         }

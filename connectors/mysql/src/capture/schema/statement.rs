@@ -84,6 +84,8 @@ pub enum Alteration {
     MovesRows(Option<TableName>),
     /// MariaDB's `ALTER IGNORE`.
     IgnoresErrors,
+    /// A new foreign key changes rows of the table when its parent's change.
+    AddsCascade,
     Unknown,
 }
 
@@ -280,6 +282,9 @@ impl Scope<'_> {
             Alteration::MovesRows(self.table(&mut words))
         } else if words.eat_any(&["ADD SYSTEM VERSIONING", "DROP SYSTEM VERSIONING"]) {
             Alteration::Unknown
+        } else if { words }.eat_any(&["ADD CONSTRAINT", "ADD FOREIGN"]) {
+            let cascades = |at: usize| Words(&words.0[at..]).eat_any(&["CASCADE", "SET NULL"]);
+            return Some(Vec::from_iter((0..words.0.len()).any(cascades).then_some(Alteration::AddsCascade)));
         } else if words.eat("ADD") {
             words.eat("COLUMN");
             let if_missing = words.eat("IF NOT EXISTS");
