@@ -144,7 +144,7 @@ pub struct Attempt {
     pub writers: usize,
 }
 
-/// A target. Only `connect`, `claim` and `scan` ask the server.
+/// A target. Only `connect`, `claim`, `has_lost` and `scan` ask the server.
 pub trait Mirror: Send + Sync {
     fn traits(&self) -> Traits;
 
@@ -166,8 +166,19 @@ pub trait Mirror: Send + Sync {
     }
 
     /// Shuts out earlier attempts, and returns the last position that one has committed. `any` is a table that exists.
-    fn claim(&self, _attempt: Attempt, _any: &TableName) -> Result<u64> {
+    /// [`commits`](Self::commits) goes on from `commits` at least.
+    fn claim(&self, _attempt: Attempt, _any: &TableName, _commits: &[u64]) -> Result<u64> {
         Ok(0)
+    }
+
+    /// For each writer, a count that the target stores with each commit. `None` before a claim.
+    fn commits(&self) -> Option<Vec<u64>> {
+        None
+    }
+
+    /// Whether the target has fewer commits than these, as after the restore of a backup. `any` is that of their claim.
+    fn has_lost(&self, _attempt: Attempt, _any: &TableName, _commits: &[u64]) -> Result<bool> {
+        Ok(false)
     }
 
     fn connect(&self, writer: usize) -> Result<Box<dyn MirrorClient>>;
@@ -179,6 +190,11 @@ pub trait Mirror: Send + Sync {
 /// One connection. Calls block, with a deadline. It is dropped after an error, which rolls back.
 pub trait MirrorClient {
     fn describe(&mut self, name: &TableName) -> Result<Option<Described>>;
+
+    /// `None` if only a scan can tell.
+    fn has_rows(&mut self, _name: &TableName) -> Result<Option<bool>> {
+        Ok(None)
+    }
 
     /// A right that the user lacks to create or write the table, with its remedy.
     fn obstacle(&mut self, _name: &TableName) -> Result<Option<String>> {

@@ -114,3 +114,86 @@ fn a_purged_binlog_is_mended() {
         eventually(purge, 2);
     });
 }
+
+#[test]
+fn a_target_that_is_set_back_to_a_backup_is_read_again() {
+    for (product, is_running) in [(Product::Postgres, false), (Product::Mysql, true)] {
+        let Some((source, target)) = pair(product) else { return };
+        source.run(ROWS);
+        let mut pipeline = Pipeline::new(&source, &target, "");
+        pipeline.start();
+        pipeline.wait_for("tables: 1 following");
+        let tables = [format!("{}.t", target.name()), format!("{}.flott_checkpoints", target.name())];
+        let each =
+            |sql: &str| tables.iter().map(|table| sql.replace('$', table)).collect::<Vec<_>>().join(";");
+        target.database().run(&each("CREATE TABLE $_dump AS SELECT * FROM $"));
+        source
+            .run("UPDATE t SET n = 0 WHERE id = 1; DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (4, 4)");
+        pipeline.await_equal("t");
+        pipeline.await_checkpoint();
+        if !is_running {
+            pipeline.kill();
+        }
+        target
+            .database()
+            .run(&format!("BEGIN; {}; COMMIT", each("DELETE FROM $; INSERT INTO $ SELECT * FROM $_dump")));
+        source.run("INSERT INTO t VALUES (5, 5)");
+        if !is_running {
+            pipeline.start();
+        }
+        pipeline.await_equal("t");
+        pipeline.await_checkpoint();
+        pipeline.start();
+        source.run("INSERT INTO t VALUES (6, 6)");
+        pipeline.await_equal("t");
+        assert_eq!(pipeline.output().matches("reads all tables again").count(), 1);
+    }
+}
+
+#[test]
+fn a_target_that_was_emptied_is_filled_at_the_next_start() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run(ROWS);
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    target.database().run(&format!("TRUNCATE {}.t", target.name()));
+    source.run("INSERT INTO t VALUES (4, 4)");
+    pipeline.start();
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_shard_that_returns_leaves_no_stale_row() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run("CREATE TABLE o_1 (id INT PRIMARY KEY); CREATE TABLE o_2 LIKE o_1; INSERT INTO o_1 VALUES (1); INSERT INTO o_2 VALUES (2), (3)");
+    let mut pipeline = Pipeline::new(&source, &target, "# first_match");
+    pipeline.start();
+    pipeline.await_rows("o", "id", &[1, 2, 3]);
+    source.run("ALTER TABLE o_2 DROP PRIMARY KEY");
+    pipeline.wait_for("is no longer copied");
+    pipeline.await_checkpoint();
+    pipeline.start();
+    source.run("DELETE FROM o_2 WHERE id = 2; ALTER TABLE o_2 ADD PRIMARY KEY (id)");
+    pipeline.await_rows("o", "id", &[1, 3]);
+}
+
+#[test]
+fn a_cascade_and_a_default_that_the_log_lacks_reach_the_target() {
+    let Some((source, target)) = pair(Product::Mariadb) else { return };
+    source.run(&format!("{ROWS}; CREATE TABLE c (id INT PRIMARY KEY); INSERT INTO c VALUES (1), (2)"));
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 2 following");
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    source.run(
+        "ALTER TABLE c ADD CONSTRAINT f FOREIGN KEY (id) REFERENCES t (id) ON DELETE CASCADE; DELETE FROM t WHERE id = 1;
+         ALTER TABLE c DROP FOREIGN KEY f; SET sql_log_bin = 0; ALTER TABLE t ADD d INT DEFAULT 4; SET sql_log_bin = 1",
+    );
+    pipeline.start();
+    pipeline.await_equal("c");
+    pipeline.await_equal("t");
+}

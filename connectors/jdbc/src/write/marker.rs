@@ -4,6 +4,8 @@
 //! successor has begun.
 
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use flott_connector_base::write::fence::task_id;
 use flott_dataflow::context::OperatorContext;
@@ -18,6 +20,8 @@ const COLUMNS: &str = "sink CHAR(32) NOT NULL PRIMARY KEY, job CHAR(32) NOT NULL
     checkpoint_id BIGINT NOT NULL, commits BIGINT NOT NULL, committed_ms BIGINT NOT NULL";
 /// Of the row of a sink that writes nothing, such as that of an ended job.
 const LIFETIME_MS: i64 = 30 * 86_400_000;
+/// More commits than a database that was replaced can be ahead of a checkpoint.
+const COMMITS_AHEAD: u64 = 1_000_000;
 
 /// One run of a sink's task.
 #[derive(Clone, Copy)]
@@ -43,6 +47,19 @@ pub struct Marker {
     /// Quoted.
     name: String,
     attempt: Attempt,
+    /// The row has at least so many. Only a pipeline counts them.
+    commits: Arc<AtomicU64>,
+}
+
+fn number_of(connection: &mut dyn Connection, column: &str, table: &str, sink: u128) -> Result<Option<u64>> {
+    let rows = connection.query(&format!("SELECT {column} FROM {table} WHERE sink = '{sink:032x}'"))?;
+    Ok(rows.into_iter().flatten().flatten().find_map(|number| number.parse().ok()))
+}
+
+/// `None` if the sink has no row.
+pub fn stored_commits(connection: &mut dyn Connection, schema: &str, sink: u128) -> Result<Option<u64>> {
+    let name = quoted(connection, schema, NAME);
+    connection.table(Some(schema), NAME)?.map_or(Ok(None), |_| number_of(connection, "commits", &name, sink))
 }
 
 fn now_ms() -> i64 {
@@ -80,7 +97,8 @@ impl Marker {
                 created?;
             }
         }
-        let (marker, Attempt { job, sink, id }) = (Marker { name, attempt }, attempt);
+        let (marker, Attempt { job, sink, id }) =
+            (Marker { name, attempt, commits: Arc::default() }, attempt);
         let name = &marker.name;
         let claim = format!(
             "UPDATE {name} SET job = '{job:032x}', attempt = '{id:032x}', commits = commits + 1 WHERE sink = '{sink:032x}'"
@@ -111,35 +129,55 @@ impl Marker {
 
     /// The number that the sink has last committed with.
     pub fn get(&self, connection: &mut dyn Connection) -> Result<u64> {
-        let rows = connection.query(&format!(
-            "SELECT checkpoint_id FROM {} WHERE sink = '{:032x}'",
-            self.name, self.attempt.sink
-        ))?;
-        Ok(rows.into_iter().flatten().flatten().find_map(|number| number.parse().ok()).unwrap_or(0))
+        Ok(number_of(connection, "checkpoint_id", &self.name, self.attempt.sink)?.unwrap_or(0))
+    }
+
+    /// Starts to count commits. A row with fewer than `known` skips ahead, so that no other copy of it has as many.
+    pub fn count_from(&self, connection: &mut dyn Connection, known: u64) -> Result<()> {
+        let (name, sink) = (&self.name, self.attempt.sink);
+        let mut commits = number_of(connection, "commits", name, sink)?.unwrap_or(0);
+        if commits <= known && known > 0 {
+            commits = known + COMMITS_AHEAD;
+            connection
+                .execute(&format!("UPDATE {name} SET commits = {commits} WHERE sink = '{sink:032x}'"))?;
+        }
+        self.commits.store(commits, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Call it once a transaction with [`set`](Self::set) is committed.
+    pub fn count(&self) {
+        self.commits.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub fn commits(&self) -> u64 {
+        self.commits.load(Ordering::SeqCst)
     }
 
     fn insert(&self, connection: &mut dyn Connection, checkpoint: u64) -> Result<u64> {
         let (Attempt { job, sink, id }, name) = (self.attempt, &self.name);
         connection.execute(&format!(
-            "INSERT INTO {name} VALUES ('{sink:032x}', '{job:032x}', '{id:032x}', {checkpoint}, 0, {})",
+            "INSERT INTO {name} VALUES ('{sink:032x}', '{job:032x}', '{id:032x}', {checkpoint}, {}, {})",
+            self.commits() + 1,
             now_ms()
         ))
     }
 
-    /// The first statement of a transaction. It fails if a later attempt has claimed the row.
+    /// The first statement of a transaction. It fails if a later attempt has claimed the row, or a backup has replaced it.
     pub fn set(&self, connection: &mut dyn Connection, checkpoint: u64) -> Result<()> {
         let (Attempt { sink, id, .. }, name) = (self.attempt, &self.name);
         let updated = connection.execute(&format!(
             "UPDATE {name} SET checkpoint_id = {checkpoint}, commits = commits + 1, committed_ms = {} \
-             WHERE sink = '{sink:032x}' AND attempt = '{id:032x}'",
-            now_ms()
+             WHERE sink = '{sink:032x}' AND attempt = '{id:032x}' AND commits >= {}",
+            now_ms(),
+            self.commits()
         ))?;
         // The row may only have expired.
         match if updated == 0 { self.insert(connection, checkpoint) } else { Ok(updated) } {
             Err(error) if error.kind() == ErrorKind::BadInput => Err(Error::new(
                 ErrorKind::Resources,
                 format!(
-                    "another attempt of this task has taken its row in {name} over, so this one writes nothing"
+                    "another attempt of this task has taken its row in {name} over, or a backup has replaced it; this attempt writes nothing"
                 ),
             )),
             inserted => inserted.map(drop),

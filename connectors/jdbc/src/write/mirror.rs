@@ -20,7 +20,7 @@ pub use super::marker::NAME as MARKER_TABLE;
 use super::marker::{self, Marker};
 pub use crate::read::mirror::Reads;
 use crate::read::mirror::declared;
-use crate::table::Table;
+use crate::table::{Table, quoted};
 use crate::{Connection, Driver, Server, ServerColumn, Url, Values, choose_driver, options};
 
 /// Of one statement.
@@ -88,6 +88,12 @@ struct Shared {
     markers: OnceLock<Vec<Marker>>,
 }
 
+impl Shared {
+    fn home(&self, any: &TableName) -> String {
+        self.dialect.home(&self.url).unwrap_or(any.schema.clone())
+    }
+}
+
 impl Mirror for Database {
     fn traits(&self) -> Traits {
         Traits { has_transactions: true, ..self.0.dialect.traits() }
@@ -101,19 +107,39 @@ impl Mirror for Database {
         self.0.dialect.stored(field, key_parts)
     }
 
-    fn claim(&self, attempt: Attempt, any: &TableName) -> Result<u64> {
+    fn claim(&self, attempt: Attempt, any: &TableName, commits: &[u64]) -> Result<u64> {
         let (shared, connection) = (&self.0, &mut *self.0.server.connect(true)?);
         if shared.markers.get().is_none() {
-            let home = shared.dialect.home(&shared.url).unwrap_or(any.schema.clone());
+            let home = shared.home(any);
             let (place, mut markers) = (format!("the tables at {}", shared.url.place()), Vec::new());
             for writer in 0..attempt.writers {
                 let own = marker::Attempt::new(attempt.job, attempt.pipeline.wrapping_add(writer as u128));
                 let Some(marker) = Marker::claim(connection, &home, &place, own)? else { break };
+                marker.count_from(connection, commits.get(writer).copied().unwrap_or(0))?;
                 markers.push(marker);
             }
             shared.markers.get_or_init(|| markers);
         }
         shared.markers.get().and_then(|all| all.first()).map_or(Ok(0), |marker| marker.get(connection))
+    }
+
+    fn commits(&self) -> Option<Vec<u64>> {
+        Some(self.0.markers.get()?.iter().map(Marker::commits).collect())
+    }
+
+    fn has_lost(&self, attempt: Attempt, any: &TableName, commits: &[u64]) -> Result<bool> {
+        let (home, connection) = (self.0.home(any), &mut *self.0.server.connect(true)?);
+        for (writer, known) in (0..).zip(commits) {
+            match marker::stored_commits(connection, &home, attempt.pipeline.wrapping_add(writer)) {
+                Ok(Some(stored)) if stored < *known => return Ok(true),
+                // Those of snapshots expire.
+                Ok(None) if writer == 0 => return Ok(true),
+                Err(error) if error.kind() == ErrorKind::Io => return Err(error),
+                // The claim names a right that is missing.
+                _ => {}
+            }
+        }
+        Ok(false)
     }
 
     fn connect(&self, writer: usize) -> Result<Box<dyn MirrorClient>> {
@@ -137,11 +163,6 @@ struct Client {
 }
 
 impl Client {
-    fn mark(&mut self, position: u64) -> Result<()> {
-        let marker = self.shared.markers.get().and_then(|all| all.get(self.writer));
-        marker.map_or(Ok(()), |marker| marker.set(&mut *self.connection, position))
-    }
-
     fn send(&mut self, table: &Arc<Layout>, rows: &ChangeBatch, appends: bool) -> Result<()> {
         let Client { shared, connection, tables, is_open, .. } = self;
         let connection = &mut **connection;
@@ -207,6 +228,11 @@ impl MirrorClient for Client {
         }))
     }
 
+    fn has_rows(&mut self, name: &TableName) -> Result<Option<bool>> {
+        let table = quoted(&*self.connection, &name.schema, &name.table);
+        Ok(Some(!self.connection.query(&format!("SELECT 1 FROM {table} LIMIT 1"))?.is_empty()))
+    }
+
     fn obstacle(&mut self, name: &TableName) -> Result<Option<String>> {
         self.shared.dialect.obstacle(&mut *self.connection, name)
     }
@@ -235,8 +261,12 @@ impl MirrorClient for Client {
 
     fn commit(&mut self, position: u64) -> Result<()> {
         if std::mem::take(&mut self.is_open) {
-            self.mark(position.min(i64::MAX as u64))?;
+            let marker = self.shared.markers.get().and_then(|all| all.get(self.writer));
+            marker
+                .iter()
+                .try_for_each(|marker| marker.set(&mut *self.connection, position.min(i64::MAX as u64)))?;
             self.connection.execute("COMMIT")?;
+            marker.inspect(|marker| marker.count());
         }
         Ok(())
     }

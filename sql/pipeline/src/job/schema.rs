@@ -147,6 +147,7 @@ impl Session<'_> {
         {
             return Err(refusal(&link.source.name, &format!("a migration has {}", drift.changes.join(", "))));
         }
+        let left_links = Vec::from_iter(former.keys().cloned());
         let dropped = self.dropped(former.into_values())?;
         let known = HashMap::<_, _>::from_iter(before.targets.iter().map(|state| (&state.name, state)));
         let mut running = HashMap::<_, _>::from_iter(
@@ -156,6 +157,8 @@ impl Session<'_> {
             std::mem::take(&mut self.tables.links).into_iter().map(|one| (link_name(&one.state), one)),
         );
 
+        let written =
+            BTreeSet::from_iter(before.links.iter().filter(|link| link.rows > 0).map(|link| &link.target));
         let mut outlooks = BTreeMap::new();
         for (at, wanted) in plan.targets.iter().enumerate() {
             if running.get(&wanted.name).is_none_or(|target| target.wanted != *wanted) {
@@ -174,13 +177,22 @@ impl Session<'_> {
                 );
                 let found = self.applier.client()?.describe(&wanted.name)?;
                 let mut comment = found.as_ref().map(|found| found.comment.clone());
-                let steps = if is_rebuilt && comment.take().is_some() {
+                let mut steps = if is_rebuilt && comment.take().is_some() {
                     let mut steps = self.steps(&pipeline.policy, wanted, None, &[], &marks[0], None)?;
                     steps.ddl.insert(0, Ddl::DropTable);
                     Steps { reread: Some("its target is created anew".into()), ..steps }
                 } else {
                     self.steps(&pipeline.policy, wanted, state, &renamed, &marks[0], found)?
                 };
+                if is_first
+                    && !self.tables.is_stream
+                    && steps.reread.is_none()
+                    && written.contains(&wanted.name)
+                    && steps.ddl.iter().all(|ddl| !matches!(ddl, Ddl::Rename(..) | Ddl::Retype(..)))
+                    && !self.has_rows(&steps.layout)?
+                {
+                    steps.reread = Some("its target is empty".into());
+                }
                 outlooks.insert(at, Outlook { steps, comment, marks, renamed });
             }
         }
@@ -208,6 +220,9 @@ impl Session<'_> {
             };
             self.tables.targets.push(target);
         }
+        let continued = BTreeSet::from_iter(
+            plan.links.iter().zip(&states).filter(|(_, state)| state.is_some()).map(|(link, _)| link.target),
+        );
         for ((link, state), drift) in plan.links.iter().zip(states).zip(drifts) {
             let (wanted, outlook) = (&plan.targets[link.target], outlooks.get(&link.target));
             let old = old_links.remove(&(link.source.name.clone(), wanted.name.clone()));
@@ -219,12 +234,23 @@ impl Session<'_> {
                 known.contains_key(&wanted.name),
                 is_first && before.id == 0,
             )?;
+            // The target may have rows of this source, or of the sources that it replaces.
+            if state.is_none() && known.contains_key(&wanted.name) {
+                let name = (link.source.name.clone(), wanted.name.clone());
+                let has_returned = self.history.former_links.extract_if(.., |own| *own == name).count() > 0;
+                if !continued.contains(&link.target) || has_returned && !self.tables.is_stream {
+                    self.tables.reread(self.tables.links.len() - 1, true);
+                }
+            }
         }
         old_links.values_mut().for_each(Link::pause);
         let planned = BTreeSet::from_iter(plan.targets.iter().map(|wanted| &wanted.name));
         let left = before.targets.iter().filter(|state| !planned.contains(&state.name));
         self.former_targets.extend(left.map(|state| (state.name.clone(), state.keeps_rows)));
         self.former_targets.drain(..self.former_targets.len().saturating_sub(FORMER_TARGETS_MAX));
+        let former_links = &mut self.history.former_links;
+        former_links.extend(left_links.into_iter().filter(|(_, target)| planned.contains(target)));
+        former_links.drain(..former_links.len().saturating_sub(FORMER_TARGETS_MAX));
         dropped.iter().try_for_each(|state| self.drop_link(state))
     }
 
@@ -358,7 +384,10 @@ impl Session<'_> {
         Ok(Target { state, wanted: wanted.clone(), layout, sweep: None, sweeps_first: false })
     }
 
-    fn has_rows(&self, layout: &Layout) -> Result<bool> {
+    fn has_rows(&mut self, layout: &Layout) -> Result<bool> {
+        if let Some(has_rows) = self.applier.client()?.has_rows(&layout.name)? {
+            return Ok(has_rows);
+        }
         let columns = flott_connector_base::columns::picked(&layout.columns, &layout.key);
         let keys = Layout { name: layout.name.clone(), key: Vec::from_iter(0..columns.len()), columns };
         match self.mirror.scan(&keys, &mut |_| Err(cancelled())) {

@@ -1,4 +1,5 @@
-//! What checkpoints hold: the state, then a list with the index of each link's key. Older checkpoints end before the list.
+//! What checkpoints hold: the state, then a list with the index of each link's key, then the [`History`]. Older checkpoints end
+//! before either.
 //!
 //! Each change of the state's types needs a new version, and an upgrade from the old one.
 
@@ -23,6 +24,18 @@ pub struct State {
     pub targets: Vec<TargetState>,
     /// The targets that have lost their last source, oldest first, each with whether it keeps rows.
     pub former_targets: Vec<(TableName, bool)>,
+    #[serde(skip)]
+    pub history: History,
+}
+
+/// What tells that a target has missed changes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct History {
+    /// The table that the sink was claimed by, and the commits that the state relies on.
+    pub claimed: TableName,
+    pub commits: Vec<u64>,
+    /// The sources that have left their targets, oldest first.
+    pub former_links: Vec<(TableName, TableName)>,
 }
 
 /// What the pipeline wants to know of a checkpoint that is complete.
@@ -79,7 +92,7 @@ pub struct TargetState {
 impl State {
     pub fn encode(&self) -> Vec<u8> {
         let indexes = Vec::from_iter(self.links.iter().map(|link| &link.source.key_index));
-        postcard::to_extend(&(self, indexes), vec![VERSION])
+        postcard::to_extend(&(self, indexes, &self.history), vec![VERSION])
             .expect("the state is plain data, which postcard writes")
     }
 
@@ -87,7 +100,11 @@ impl State {
     pub fn decode(bytes: &[u8]) -> Result<State> {
         let (mut state, rest) = start_of::<State>(bytes)?;
         if !rest.is_empty() {
-            let indexes: Vec<Option<KeyIndex>> = postcard::from_bytes(rest).map_err(|_| unreadable())?;
+            let (indexes, rest): (Vec<Option<KeyIndex>>, _) =
+                postcard::take_from_bytes(rest).map_err(|_| unreadable())?;
+            if !rest.is_empty() {
+                state.history = postcard::from_bytes(rest).map_err(|_| unreadable())?;
+            }
             for (link, index) in state.links.iter_mut().zip(indexes) {
                 Arc::make_mut(&mut link.source).key_index = index;
             }
@@ -155,6 +172,7 @@ mod tests {
             head: Head { serial: 9, progress: [2, 0].into() },
             id: 1 << 100,
             former_targets: vec![(TableName::new("copy", "old"), true)],
+            history: History::default(),
             links: phases.map(link).into(),
             targets: vec![TargetState {
                 name: TableName::new("copy", "orders"),
@@ -171,6 +189,12 @@ mod tests {
         let index = KeyIndex { name: "k".into(), order: "C".into() };
         Arc::make_mut(&mut state.links[1].source).key_index = Some(index);
         let with_indexes = [frozen, &b"\x03\0\x01\x01k\x01C\0"[..]].concat();
-        assert_eq!((state.encode(), State::decode(&with_indexes).unwrap()), (with_indexes, state));
+        assert_eq!(State::decode(&with_indexes).unwrap(), state);
+
+        let name = |table| TableName::new("s", table);
+        state.history =
+            History { claimed: name("a"), commits: vec![7], former_links: vec![(name("b"), name("c"))] };
+        let with_history = [&with_indexes, &b"\x01s\x01a\x01\x07\x01\x01s\x01b\x01s\x01c"[..]].concat();
+        assert_eq!((state.encode(), State::decode(&with_history).unwrap()), (with_history, state));
     }
 }

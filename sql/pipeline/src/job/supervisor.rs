@@ -21,7 +21,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use super::Settings;
 use super::applier::{Applier, Failure, Source};
 use super::readers::Readers;
-use super::state::{Head, Phase, State};
+use super::state::{Head, History, Phase, State};
 use super::tables::{Tables, now_ms};
 use crate::definition::{Pipeline, READERS_MAX};
 
@@ -123,6 +123,7 @@ pub(super) struct Session<'a> {
     pub progress: Arc<[u8]>,
     pub tables: Tables,
     pub former_targets: Vec<(TableName, bool)>,
+    pub history: History,
     /// An error has left `tables` half changed, if it is set outside of `change`.
     pub is_changing: bool,
     pub inspector: Box<dyn Inspector>,
@@ -162,6 +163,7 @@ impl<'a> Session<'a> {
             progress: state.head.progress.clone(),
             tables,
             former_targets: state.former_targets.clone(),
+            history: state.history.clone(),
             is_changing: false,
             inspector: pipeline.upstream.inspect()?,
             log: None,
@@ -194,11 +196,27 @@ impl<'a> Session<'a> {
 
     fn begin(&mut self) -> Result<()> {
         self.reconcile(true)?;
-        if let Some(any) = self.tables.targets.first().filter(|_| self.task.pipeline.is_endless()) {
+        let any = self.tables.targets.first().map(|any| any.state.name.clone());
+        if let Some(any) = any.filter(|_| self.task.pipeline.is_endless()) {
             await_lease(self.task.feeder.stop())?;
             let attempt = Attempt { pipeline: self.id, job: self.task.reader.job, writers: READERS_MAX + 1 };
+            let History { claimed, commits, .. } = &self.history;
+            if !commits.is_empty() && self.mirror.has_lost(attempt, claimed, commits)? {
+                notices::say(
+                    "the sink lacks changes that the job has committed, as after the restore of a backup; the job reads all tables again",
+                );
+                (0..self.tables.links.len()).for_each(|at| self.tables.reread(at, true));
+                // The claim removes the evidence.
+                self.publish()?;
+                self.await_checkpoint()?;
+            }
+            let is_first_claim = self.mirror.commits().is_none();
             // After a failover, the old position may never come.
-            self.applier.floor = self.mirror.claim(attempt, &any.state.name)?.min(self.inspector.end()?);
+            self.applier.floor =
+                self.mirror.claim(attempt, &any, &self.history.commits)?.min(self.inspector.end()?);
+            if is_first_claim {
+                self.history.claimed = any;
+            }
         }
         self.publish()
     }
@@ -379,10 +397,15 @@ impl<'a> Session<'a> {
             links,
             targets,
             former_targets: self.former_targets.clone(),
+            history: History::default(),
         })
     }
 
     pub fn hand_over(&mut self, state: State) -> Result<()> {
+        if let Some(commits) = self.mirror.commits() {
+            self.history.commits = commits;
+        }
+        let state = State { history: self.history.clone(), ..state };
         let head = Head { serial: self.state.head.serial + 1, progress: self.progress.clone() };
         (*self.state, self.next_state) = (Arc::new(State { head, ..state }), Instant::now() + TICK);
         self.task.feeder.send(Item::State(self.state.clone(), std::mem::take(&mut self.rows)))

@@ -57,6 +57,13 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
         let Some(before) = predecessor(old, new, at) else {
             added += 1;
             let is_replacement = old.columns.iter().any(|own| own.field.name == *name);
+            let replaced =
+                old.columns.iter().find(|own| own.field.name == *name && own.field.ty != column.field.ty);
+            drift.retyped.extend(replaced.filter(|_| is_key).map(|own| Retyped {
+                old: own.field.ty.clone(),
+                new: column.field.ty.clone(),
+                is_key,
+            }));
             drift.note(format!("added '{name}'"), column.is_filled || is_rewritten || is_replacement);
             drift.harmless.push(name.clone());
             continue;
@@ -87,7 +94,8 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
             });
             drift.respells_key |= is_key && !keeps_text(&before.field.ty, &column.field.ty);
             drift.harmless.push(name.clone());
-            drift.needs_rebuild |= old.id != new.id;
+            // The copy's old keys need not be UUIDs.
+            drift.needs_rebuild |= old.id != new.id || is_key && column.field.native == "uuid";
         } else {
             drift.needs_reread |= has_new_values;
         }
@@ -102,7 +110,11 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
     let key = |table: &SourceTable| {
         Vec::from_iter(table.key.iter().map(|at| table.columns[*at].field.name.clone()))
     };
-    if key(old) != key(new) && drift.renamed.is_empty() {
+    let renamed = |name: String| {
+        drift.renamed.iter().find(|(old, _)| *old == name).map_or(name, |(_, new)| new.clone())
+    };
+    let is_same_key = key(old) == key(new) || key(old).into_iter().map(renamed).eq(key(new));
+    if !is_same_key {
         drift.note("given it another key".into(), true);
         (drift.needs_rebuild, drift.respells_key) = (true, true);
     } else if old.id == new.id
