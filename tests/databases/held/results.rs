@@ -162,6 +162,29 @@ fn a_log_that_grows_and_rotates_is_summed_once_through_kills() {
 }
 
 #[test]
+fn a_database_that_has_lost_commits_stops_the_job_until_that_is_accepted() {
+    let Some(db) = database::postgres() else { return };
+    create_tables(&db);
+    db.run("INSERT INTO t VALUES (1, 1, 1)");
+    let mut script = Script::start(&keeping(&db, "SELECT id, v FROM t"));
+    script.eventually(|_| result(&db), ["1|1"]);
+    db.run("CREATE TABLE dump AS TABLE flott_checkpoints; INSERT INTO t VALUES (2, 2, 2)");
+    script.eventually(|_| result(&db), ["1|1", "2|2"]);
+    script.wait_for_checkpoint();
+    db.run(
+        "DELETE FROM result WHERE k = 2; DELETE FROM flott_checkpoints; INSERT INTO flott_checkpoints TABLE dump;
+         INSERT INTO t VALUES (3, 3, 3)",
+    );
+    script.wait_for("a backup has replaced it");
+    script.restore();
+    script.wait_for("lacks changes that the job has committed");
+    assert_eq!(result(&db), ["1|1"]);
+    db.run("DELETE FROM flott_checkpoints");
+    script.restore();
+    script.eventually(|_| result(&db), ["1|1", "3|3"]);
+}
+
+#[test]
 fn a_restore_warns_of_a_sink_that_names_another_table() {
     let Some(db) = database::postgres() else { return };
     create_tables(&db);

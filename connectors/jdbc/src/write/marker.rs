@@ -11,6 +11,7 @@ use flott_connector_base::write::fence::task_id;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::notices;
 use flott_schema::{Error, ErrorKind, Result};
+use serde::{Deserialize, Serialize};
 
 use crate::driver::Connection;
 use crate::table::quoted;
@@ -47,7 +48,7 @@ pub struct Marker {
     /// Quoted.
     name: String,
     attempt: Attempt,
-    /// The row has at least so many. Only a pipeline counts them.
+    /// The row has at least so many. 0 if they are not counted.
     commits: Arc<AtomicU64>,
 }
 
@@ -60,6 +61,38 @@ fn number_of(connection: &mut dyn Connection, column: &str, table: &str, sink: u
 pub fn stored_commits(connection: &mut dyn Connection, schema: &str, sink: u128) -> Result<Option<u64>> {
     let name = quoted(connection, schema, NAME);
     connection.table(Some(schema), NAME)?.map_or(Ok(None), |_| number_of(connection, "commits", &name, sink))
+}
+
+/// The commits of a sink's row that a snapshot relies on, since it no longer holds their changes. Snapshots hold it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Committed {
+    pub sink: u128,
+    pub commits: u64,
+}
+
+impl Committed {
+    /// Call it before a claim, which counts as a commit. `table` describes the sink's table.
+    pub fn check(self, connection: &mut dyn Connection, schema: &str, table: &str) -> Result<()> {
+        let (Committed { sink, commits }, name) = (self, quoted(connection, schema, NAME));
+        match (commits > 0).then(|| stored_commits(connection, schema, sink)) {
+            Some(Ok(Some(stored))) if stored < commits => Err(Error::configuration(format!(
+                "{table} lacks changes that the job has committed, as after the restore of a backup or a failover"
+            ))
+            .with_remedy(format!(
+                "restore a snapshot from before that loss, or start anew with empty tables; to go on without those changes, \
+                 run DELETE FROM {name} WHERE sink = '{sink:032x}'"
+            ))),
+            Some(Ok(None)) => {
+                notices::say(&format!(
+                    "{name} has no row of this job; if {table} is in another database than before, it lacks the earlier rows"
+                ));
+                Ok(())
+            }
+            Some(Err(error)) if error.kind() == ErrorKind::Io => Err(error),
+            // The claim names a right that is missing.
+            _ => Ok(()),
+        }
+    }
 }
 
 fn now_ms() -> i64 {
@@ -101,7 +134,9 @@ impl Marker {
             (Marker { name, attempt, commits: Arc::default() }, attempt);
         let name = &marker.name;
         let claim = format!(
-            "UPDATE {name} SET job = '{job:032x}', attempt = '{id:032x}', commits = commits + 1 WHERE sink = '{sink:032x}'"
+            "UPDATE {name} SET job = '{job:032x}', attempt = '{id:032x}', commits = commits + 1, committed_ms = {} \
+             WHERE sink = '{sink:032x}'",
+            now_ms()
         );
         if connection.execute(&claim)? == 0 {
             marker.insert(connection, 0)?;
@@ -150,6 +185,10 @@ impl Marker {
         self.commits.fetch_add(1, Ordering::SeqCst);
     }
 
+    pub fn committed(&self) -> Committed {
+        Committed { sink: self.attempt.sink, commits: self.commits() }
+    }
+
     pub fn commits(&self) -> u64 {
         self.commits.load(Ordering::SeqCst)
     }
@@ -182,5 +221,17 @@ impl Marker {
             )),
             inserted => inserted.map(drop),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flott_dataflow::codec::decode_value;
+
+    use super::*;
+
+    #[test]
+    fn the_form_in_snapshots_is_frozen() {
+        assert_eq!(decode_value::<Committed>(b"\x80\x01\x07").unwrap(), Committed { sink: 128, commits: 7 });
     }
 }

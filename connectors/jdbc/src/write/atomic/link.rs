@@ -9,6 +9,8 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 
+use crate::write::marker::Committed;
+
 /// A waiting thread looks this often whether its task has ended.
 const LOOK: Duration = Duration::from_secs(60);
 
@@ -37,7 +39,8 @@ pub enum Report {
         table: usize,
         is_first: bool,
     },
-    Committed,
+    /// `None` without a marker.
+    Committed(Option<Committed>),
     Failed(Error),
 }
 

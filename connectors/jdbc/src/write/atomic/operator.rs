@@ -20,6 +20,7 @@ use flott_types::held::{Cursor, Held, HeldTable, JointInput};
 
 use super::link::{Link, Report, Share, Work};
 use super::session::{self, Plan};
+use crate::write::marker::Committed;
 use crate::write::options::TableWrite;
 
 /// While a transaction runs, the task takes so much input, and half of what the transaction has written. Barriers then
@@ -27,6 +28,8 @@ use crate::write::options::TableWrite;
 const CREDIT_BYTES: usize = 16 << 20;
 /// The list in snapshots. While changes are due, its item names the marker under which they may be committed.
 const MARKER: &str = "jdbc-marker.1";
+/// The list whose item is a [`Committed`].
+const COMMITTED: &str = "jdbc-commits.1";
 /// The vertex's name lists no more tables.
 const NAMED_MAX: usize = 8;
 
@@ -76,6 +79,7 @@ struct Core {
     held: Held,
     /// The marker of the job that took the restored snapshot.
     predecessor: Option<u128>,
+    committed: Committed,
     /// Set by the first poll: an operator is also opened only to list its state.
     link: Option<Arc<Link>>,
     is_connected: bool,
@@ -96,7 +100,7 @@ impl Core {
             None => {
                 let link = self.link.insert(Arc::default()).clone();
                 session::spawn(
-                    Plan::new(&self.ctx, self.members.writes.clone(), self.predecessor),
+                    Plan::new(&self.ctx, self.members.writes.clone(), self.predecessor, self.committed),
                     link.clone(),
                 )?;
                 link
@@ -118,7 +122,10 @@ impl Core {
                     self.credit += rows.as_ref().map_or(0, |rows| rows.weight_bytes() / 2) as isize;
                     link.answer(rows);
                 }
-                Report::Committed => self.held.finish()?,
+                Report::Committed(committed) => {
+                    self.committed = committed.unwrap_or_default();
+                    self.held.finish()?
+                }
                 Report::Failed(error) => return Err(error),
             }
         }
@@ -200,13 +207,23 @@ impl Committing {
 
 impl ColumnarOperator for Committing {
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
-        let restored = ctx.state.as_ref().map(|state| state.list(MARKER)).transpose()?.unwrap_or_default();
-        let predecessor = restored.first().map(|item| decode_value(item)).transpose()?;
+        let first = |list| {
+            Ok::<_, Error>(
+                ctx.state
+                    .as_ref()
+                    .map(|state| state.list(list))
+                    .transpose()?
+                    .and_then(|items| items.into_iter().next()),
+            )
+        };
+        let predecessor = first(MARKER)?.map(|item| decode_value(&item)).transpose()?;
+        let committed = first(COMMITTED)?.map(|item| decode_value(&item)).transpose()?;
         let core = self.core.insert(Rc::new(RefCell::new(Core {
             ctx: ctx.clone(),
             members: self.members.clone(),
             held: Held::open(ctx, &self.members.tables, &self.members.others)?,
             predecessor: predecessor.map(u128::from_be_bytes),
+            committed: committed.unwrap_or_default(),
             link: None,
             is_connected: false,
             cursor: Cursor::default(),
@@ -234,7 +251,10 @@ impl ColumnarOperator for Committing {
         if core.held.has_cuts() {
             encode_value(&task_id(&self.ctx).to_be_bytes(), items.push_mut(Vec::new()))?;
         }
-        self.ctx.state.as_ref().map_or(Ok(()), |state| state.set_list(MARKER, ListMode::Union, "", items))
+        let (Some(state), mut committed) = (&self.ctx.state, Vec::new()) else { return Ok(()) };
+        encode_value(&core.committed, &mut committed)?;
+        state.set_list(COMMITTED, ListMode::Union, "", vec![committed])?;
+        state.set_list(MARKER, ListMode::Union, "", items)
     }
 
     fn signal(&mut self, signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {

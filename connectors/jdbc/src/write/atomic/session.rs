@@ -14,7 +14,7 @@ use super::order::{Member, parents_first};
 use super::passes::{Lessons, Passes};
 use crate::driver::{Connection, ServerColumn};
 use crate::write::keyed::Keyed;
-use crate::write::marker::{Attempt, Marker};
+use crate::write::marker::{Attempt, Committed, Marker};
 use crate::write::options::TableWrite;
 
 /// What the thread starts with.
@@ -23,12 +23,18 @@ pub struct Plan {
     writes: Vec<TableWrite>,
     attempt: Attempt,
     predecessor: Option<u128>,
+    committed: Committed,
     metrics: Arc<OperatorMetrics>,
 }
 
 impl Plan {
-    pub fn new(ctx: &OperatorContext, writes: Vec<TableWrite>, predecessor: Option<u128>) -> Self {
-        Plan { writes, attempt: Attempt::of(ctx), predecessor, metrics: ctx.metrics.clone() }
+    pub fn new(
+        ctx: &OperatorContext,
+        writes: Vec<TableWrite>,
+        predecessor: Option<u128>,
+        committed: Committed,
+    ) -> Self {
+        Plan { writes, attempt: Attempt::of(ctx), predecessor, committed, metrics: ctx.metrics.clone() }
     }
 }
 
@@ -54,7 +60,11 @@ fn run(plan: &Plan, link: &Link) -> Result<()> {
         let mut session = Session::open(&plan.writes)?;
         let (schema, table) = (&session.members[0].table.relation.schema, plan.writes[0].table.describe());
         await_lease(&link.stop)?;
+        plan.committed.check(&mut *session.connection, schema, &table)?;
         let marker = Marker::claim(&mut *session.connection, schema, &table, plan.attempt)?;
+        if let Some(marker) = &marker {
+            marker.count_from(&mut *session.connection, plan.committed.commits)?;
+        }
         if let Some((marker, other)) = marker.as_ref().zip(plan.predecessor) {
             marker.wait_for(&mut *session.connection, other)?;
         }
@@ -77,7 +87,8 @@ fn run(plan: &Plan, link: &Link) -> Result<()> {
             while !session.commit((plan, link, &work), marker.as_ref(), &mut bad_rows, &mut lessons)? {}
             Ok(session)
         })?);
-        link.report(Report::Committed);
+        marker.iter().for_each(Marker::count);
+        link.report(Report::Committed(marker.as_ref().map(Marker::committed)));
     }
 }
 
