@@ -109,6 +109,11 @@ impl Pipeline {
     pub fn is_endless(&self) -> bool {
         self.upstream.startup() != flott_cdc::Startup::Snapshot
     }
+
+    /// Whether it begins with the rows that the tables have, and not only with their changes.
+    pub fn copies_old_rows(&self) -> bool {
+        matches!(self.upstream.startup(), flott_cdc::Startup::Initial | flott_cdc::Startup::Snapshot)
+    }
 }
 
 /// Users' tables hold it.

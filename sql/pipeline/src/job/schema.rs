@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flott_cdc::Startup;
 use flott_connector_base::mirror::{Ddl, Described, Layout, TableName};
 use flott_connector_base::retry::{cancelled, transient};
 use flott_connector_base::write::fence::await_lease;
@@ -185,6 +184,7 @@ impl Session<'_> {
                     self.steps(&pipeline.policy, wanted, state, &renamed, &marks[0], found)?
                 };
                 if is_first
+                    && pipeline.copies_old_rows()
                     && !self.tables.is_stream
                     && steps.reread.is_none()
                     && written.contains(&wanted.name)
@@ -220,9 +220,6 @@ impl Session<'_> {
             };
             self.tables.targets.push(target);
         }
-        let continued = BTreeSet::from_iter(
-            plan.links.iter().zip(&states).filter(|(_, state)| state.is_some()).map(|(link, _)| link.target),
-        );
         for ((link, state), drift) in plan.links.iter().zip(states).zip(drifts) {
             let (wanted, outlook) = (&plan.targets[link.target], outlooks.get(&link.target));
             let old = old_links.remove(&(link.source.name.clone(), wanted.name.clone()));
@@ -234,24 +231,36 @@ impl Session<'_> {
                 known.contains_key(&wanted.name),
                 is_first && before.id == 0,
             )?;
-            // The target may have rows of this source, or of the sources that it replaces.
-            if state.is_none() && known.contains_key(&wanted.name) {
-                let name = (link.source.name.clone(), wanted.name.clone());
-                let has_returned = self.history.former_links.extract_if(.., |own| *own == name).count() > 0;
-                if !continued.contains(&link.target) || has_returned && !self.tables.is_stream {
-                    self.tables.reread(self.tables.links.len() - 1, true);
-                }
-            }
         }
         old_links.values_mut().for_each(Link::pause);
         let planned = BTreeSet::from_iter(plan.targets.iter().map(|wanted| &wanted.name));
         let left = before.targets.iter().filter(|state| !planned.contains(&state.name));
         self.former_targets.extend(left.map(|state| (state.name.clone(), state.keeps_rows)));
         self.former_targets.drain(..self.former_targets.len().saturating_sub(FORMER_TARGETS_MAX));
-        let former_links = &mut self.history.former_links;
-        former_links.extend(left_links.into_iter().filter(|(_, target)| planned.contains(target)));
-        former_links.drain(..former_links.len().saturating_sub(FORMER_TARGETS_MAX));
+        let is_left = |name: &(_, _)| {
+            planned.contains(&name.1) && dropped.iter().all(|state| link_name(state) != *name)
+        };
+        self.history.former_links.extend(left_links.into_iter().filter(is_left));
+        self.mend_returned();
         dropped.iter().try_for_each(|state| self.drop_link(state))
+    }
+
+    /// A shard that was not copied for a while may have lost rows. A sweep would also remove those of shards that are still away.
+    fn mend_returned(&mut self) {
+        let former = &mut self.history.former_links;
+        former.drain(..former.len().saturating_sub(FORMER_TARGETS_MAX));
+        let links =
+            HashMap::<_, _>::from_iter(self.tables.links.iter().map(|link| link_name(&link.state)).zip(0..));
+        for name in Vec::from_iter(former.extract_if(.., |name| links.contains_key(name))) {
+            if self.tables.is_stream || former.iter().any(|(_, target)| *target == name.1) {
+                notices::say(&format!(
+                    "table '{}' is copied again, and '{}' keeps the rows that it has lost meanwhile; `flott resync` removes them",
+                    name.0, name.1
+                ));
+            } else {
+                self.tables.reread(links[&name], true);
+            }
+        }
     }
 
     fn steps(
@@ -274,7 +283,7 @@ impl Session<'_> {
             let name = &state.source.name;
             if !pipeline.wants(name) || !self.inspector.tables(&|own| own == name)?.is_empty() {
                 self.say(format!(
-                    "table '{name}' is no longer copied to '{}', which keeps its rows",
+                    "table '{name}' is no longer copied to '{}', which keeps its rows until a table is read into it again",
                     state.target
                 ));
                 continue;
@@ -423,8 +432,7 @@ impl Session<'_> {
             _ => Arc::new(Conversion::new(link, &target.wanted, target.layout.clone(), pipeline.zone)?),
         };
         let Some((state, drift)) = former else {
-            let is_read =
-                !is_job_new || matches!(pipeline.upstream.startup(), Startup::Initial | Startup::Snapshot);
+            let is_read = !is_job_new || pipeline.copies_old_rows();
             let phase = if is_read {
                 Phase::Waiting { clears: !is_created && !is_target_known }
             } else {

@@ -200,25 +200,30 @@ impl<'a> Session<'a> {
         if let Some(any) = any.filter(|_| self.task.pipeline.is_endless()) {
             await_lease(self.task.feeder.stop())?;
             let attempt = Attempt { pipeline: self.id, job: self.task.reader.job, writers: READERS_MAX + 1 };
-            let History { claimed, commits, .. } = &self.history;
-            if !commits.is_empty() && self.mirror.has_lost(attempt, claimed, commits)? {
-                notices::say(
-                    "the sink lacks changes that the job has committed, as after the restore of a backup; the job reads all tables again",
-                );
-                (0..self.tables.links.len()).for_each(|at| self.tables.reread(at, true));
-                // The claim removes the evidence.
-                self.publish()?;
-                self.await_checkpoint()?;
-            }
-            let is_first_claim = self.mirror.commits().is_none();
+            self.mend_losses(attempt)?;
             // After a failover, the old position may never come.
             self.applier.floor =
                 self.mirror.claim(attempt, &any, &self.history.commits)?.min(self.inspector.end()?);
-            if is_first_claim {
-                self.history.claimed = any;
-            }
+            self.history.claimed = any;
         }
         self.publish()
+    }
+
+    fn mend_losses(&mut self, attempt: Attempt) -> Result<()> {
+        let History { claimed, commits, .. } = &self.history;
+        if commits.is_empty() || !self.mirror.has_lost(attempt, claimed, commits)? {
+            return Ok(());
+        }
+        let loss = "the sink lacks changes that the job has committed, as after the restore of a backup";
+        if !self.task.pipeline.copies_old_rows() {
+            notices::say(&format!("{loss}; `flott resync` copies a table with all its rows"));
+            return Ok(());
+        }
+        notices::say(&format!("{loss}; the job reads all tables again"));
+        (0..self.tables.links.len()).for_each(|at| self.tables.reread(at, true));
+        // The claim removes the evidence.
+        self.publish()?;
+        self.await_checkpoint()
     }
 
     fn follow(&mut self) -> Result<()> {

@@ -57,13 +57,6 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
         let Some(before) = predecessor(old, new, at) else {
             added += 1;
             let is_replacement = old.columns.iter().any(|own| own.field.name == *name);
-            let replaced =
-                old.columns.iter().find(|own| own.field.name == *name && own.field.ty != column.field.ty);
-            drift.retyped.extend(replaced.filter(|_| is_key).map(|own| Retyped {
-                old: own.field.ty.clone(),
-                new: column.field.ty.clone(),
-                is_key,
-            }));
             drift.note(format!("added '{name}'"), column.is_filled || is_rewritten || is_replacement);
             drift.harmless.push(name.clone());
             continue;
@@ -94,8 +87,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
             });
             drift.respells_key |= is_key && !keeps_text(&before.field.ty, &column.field.ty);
             drift.harmless.push(name.clone());
-            // The copy's old keys need not be UUIDs.
-            drift.needs_rebuild |= old.id != new.id || is_key && column.field.native == "uuid";
+            drift.needs_rebuild |= old.id != new.id;
         } else {
             drift.needs_reread |= has_new_values;
         }
@@ -104,6 +96,15 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
         drift.note(format!("dropped '{name}'"), false);
         drift.dropped.push(name.clone());
         drift.harmless.push(name.clone());
+    }
+    for at in &new.key {
+        let now = &new.columns[*at].field;
+        let Some(namesake) = old.columns.iter().find(|own| own.field.name == now.name) else { continue };
+        // The copy's old keys need not be UUIDs.
+        drift.needs_rebuild |= now.native == "uuid" && namesake.field.native != "uuid";
+        if predecessor(old, new, *at) != Some(namesake) && namesake.field.ty != now.ty {
+            drift.retyped.push(Retyped { old: namesake.field.ty.clone(), new: now.ty.clone(), is_key: true });
+        }
     }
     // A column that came and went may have had the name of a new one, and the log then has its values.
     drift.needs_reread |= added > 0 && new.id != 0 && new.columns_ever != old.columns_ever + added;
