@@ -633,5 +633,5 @@ def test_a_table_keeps_the_meaning_of_its_names(env):
 
     derived = tables.from_path("numbers").select(col("n"))
     tables.execute_sql("CREATE OR REPLACE VIEW numbers AS SELECT 2 AS n")
-    with pytest.raises(flott.Error, match="'numbers', which has been dropped or changed"):
+    with pytest.warns(flott.SqlWarning, match="'numbers' has been dropped or changed"):
         rows_of(derived)

@@ -210,7 +210,7 @@ def dump_code(value: object) -> bytes:
     """With the functions and classes of the main program, which no worker can import."""
     stored = with_code(value, used := set[str]())
     classes = {name: one for name, one in MAIN_CLASSES.items() if name in used or vars(sys.modules["__main__"]).get(name) is one}
-    return pickle.dumps(sys.version_info[:2]) + with_code(classes, set()) + stored
+    return pickle.dumps(sys.version_info[:2]) + stored + with_code(classes, set())
 
 
 def load_code(stored: bytes) -> Any:
@@ -218,6 +218,7 @@ def load_code(stored: bytes) -> Any:
     written, own = (".".join(map(str, version)) for version in (pickle.load(buffer), sys.version_info[:2]))
     if written != own:
         raise Refusal(f"the job was submitted with Python {written}, but runs on {own}; set 'python.executable' to a Python {written}")
-    # State names such classes, so that a later version of the program gets it as its own. The value's copies of their methods win.
+    value = pickle.load(buffer)
+    # State names such classes, so that a later version of the program gets it as its own. Loaded last, they share their globals.
     vars(sys.modules["__main__"]).update(pickle.load(buffer))
-    return pickle.load(buffer)
+    return value

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pickle
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakSet
 
 from flott_host.pyflink import Refusal
@@ -20,8 +20,8 @@ KEY_FORM = "$key"
 # The cache is emptied beyond this many records, or once the process has grown by so much.
 CACHED_MAX = 500_000
 GROWTH_BYTES_MAX = 256 << 20
-# Reading a list or a map keeps so many of its pages decoded. The others are written as they leave, if they have changed.
-READ_PAGES_MAX = 1024
+# A list, or a map that is iterated, keeps pages with so many pickled bytes decoded. One that leaves is written if it has changed.
+DECODED_BYTES_MAX = 8 << 20
 
 
 def resident_bytes() -> int:
@@ -126,6 +126,13 @@ def may_change(values: Iterable[Any]) -> bool:
     return not all(type(one) in IMMUTABLE or type(one) is tuple and IMMUTABLE.issuperset(map(type, one)) for one in values)
 
 
+class Decoded(NamedTuple):
+    items: list[Any]
+    # Of what is stored.
+    hash: int
+    size: int
+
+
 class PagedList:
     """A page is cached if its items can change in place."""
 
@@ -138,10 +145,9 @@ class PagedList:
     def __setstate__(self, stored: dict[str, Any]) -> None:
         self.slot, self.pages = stored["slot"], int(stored["pages"])
         self.tail: list[Any] = stored["tail"]
-        # The items of each, and the hash of what is stored.
-        self.cached: dict[int, tuple[list[Any], int | None]] = {}
+        self.cached: dict[int, Decoded] = {}
         self.used: set[int] = set()
-        self.is_dropped = False
+        self.cached_bytes = 0
 
     def __len__(self) -> int:
         return self.pages * PAGE_ITEMS + len(self.tail)
@@ -151,33 +157,33 @@ class PagedList:
         if len(self.tail) == PAGE_ITEMS:
             if (store.key, self.slot, self.pages) in store.cleared:
                 store.release(store.key, self.slot, self.pages)
-            if may_change(self.tail):
-                self.keep(store, store.key, self.pages, self.tail, None)
-            else:
-                store.channel.add(VALUE, store.key, page_name(self.slot, self.pages), checked(self.tail, label(self.slot)))
+            stored = checked(self.tail, label(self.slot))
+            store.channel.add(VALUE, store.key, page_name(self.slot, self.pages), stored)
+            if self.cached_bytes + len(stored) <= DECODED_BYTES_MAX:
+                self.keep(store, store.key, self.pages, Decoded(self.tail, hash(stored), len(stored)))
             self.pages, self.tail = self.pages + 1, []
 
-    def keep(self, store: Store, key: bytes, number: int, items: list[Any], stored_hash: int | None) -> None:
-        if len(self.cached) >= READ_PAGES_MAX:
+    def keep(self, store: Store, key: bytes, number: int, page: Decoded) -> None:
+        if not may_change(page.items):
+            return
+        while self.cached and self.cached_bytes + page.size > DECODED_BYTES_MAX:
             self.write(store, key, oldest := next(iter(self.cached)))
-            del self.cached[oldest]
-        else:
-            store.cached_items += PAGE_ITEMS
-        self.cached[number] = items, stored_hash
+            self.cached_bytes -= self.cached.pop(oldest).size
+            store.cached_items -= PAGE_ITEMS
+        self.cached[number], self.cached_bytes = page, self.cached_bytes + page.size
+        store.cached_items += PAGE_ITEMS
         self.use(store, key, number)
 
     def use(self, store: Store, key: bytes, number: int) -> None:
-        if not self.is_dropped:
-            self.used.add(number)
-            store.used_pages[self] = key
+        self.used.add(number)
+        store.used_pages[self] = key
 
     def write(self, store: Store, key: bytes, number: int) -> None:
         if number in self.used:
             self.used.remove(number)
-            items, stored_hash = self.cached[number]
-            if hash(page := checked(items, label(self.slot))) != stored_hash:
-                store.channel.add(VALUE, key, page_name(self.slot, number), page)
-                self.cached[number] = items, hash(page)
+            if hash(stored := checked(self.cached[number].items, label(self.slot))) != self.cached[number].hash:
+                store.channel.add(VALUE, key, page_name(self.slot, number), stored)
+                self.cached[number] = self.cached[number]._replace(hash=hash(stored))
 
     def flush(self, store: Store, key: bytes) -> None:
         for number in list(self.used):
@@ -187,7 +193,6 @@ class PagedList:
         return ListView(self, store) if self.pages else self.tail.copy()
 
     def drop(self, store: Store) -> None:
-        self.is_dropped = True
         self.used.clear()
         store.used_pages.pop(self, None)
         store.cached_items -= PAGE_ITEMS * len(self.cached)
@@ -204,7 +209,7 @@ class ListView:
 
     def __init__(self, of: PagedList, store: Store) -> None:
         self.of, self.store, self.slot, self.key, self.pages, self.tail = of, store, of.slot, store.key, of.pages, of.tail.copy()
-        self.last: tuple[int, list[Any]] = -1, []
+        self.last = -1, Decoded([], 0, 0)
         self.copies: dict[int, bytes] = {}
         store.views.add(self)
 
@@ -219,21 +224,30 @@ class ListView:
         return number < self.pages and number not in self.copies and number not in self.of.cached
 
     def page(self, number: int) -> list[Any]:
+        return self.tail if number == self.pages else self.decoded(number).items
+
+    def decoded(self, number: int) -> Decoded:
         of, store = self.of, self.store
-        if number == self.pages:
-            return self.tail
         # A view may outlast its list, or the cache's copy of it.
         is_live = store.records.get(self.key, {}).get(self.slot) is of
         if number in of.cached:
             if is_live:
                 of.use(store, self.key, number)
-            return of.cached[number][0]
+            return of.cached[number]
         if self.last[0] != number:
             stored = self.copies.get(number) or store.channel.fetch(self.key, page_name(self.slot, number))
-            self.last = number, pickle.loads(stored)
-            if is_live and may_change(self.last[1]):
-                of.keep(store, self.key, number, self.last[1], hash(stored))
+            self.last = number, Decoded(pickle.loads(stored), hash(stored), len(stored))
+            if is_live:
+                of.keep(store, self.key, number, self.last[1])
         return self.last[1]
+
+    def as_list_if_small(self) -> list[Any] | ListView:
+        items, size = list[Any](), 0
+        for page in map(self.decoded, range(self.pages)):
+            if (size := size + page.size) > DECODED_BYTES_MAX:
+                return self
+            items += page.items
+        return items + self.tail
 
     def __getitem__(self, at: Any) -> Any:
         if isinstance(at, slice):
@@ -257,7 +271,7 @@ class PagedMap:
         self.used: set[int] = set()
         # Of what is stored of the cached pages.
         self.hashes: dict[int, int] = {}
-        self.has_lost_pages = False
+        self.has_lost_pages, self.read_bytes = False, 0
 
     def __reduce__(self) -> tuple[Any, ...]:
         return PagedMap, (self.slot, self.first, self.count, self.size, self.sorts_names)
@@ -335,14 +349,16 @@ class PagedMap:
             if not may_change(page.values()):
                 yield from list(page.items())
                 return
-            self.pages[number], self.hashes[number] = page, hash(checked(page, label(self.slot)))
+            stored = checked(page, label(self.slot))
+            self.pages[number], self.hashes[number], self.read_bytes = page, hash(stored), self.read_bytes + len(stored)
             store.cached_items += PAGE_ITEMS // 4
         key = store.key
         yield from list(self.page(store, number).items())
-        if is_new and len(self.pages) > READ_PAGES_MAX and number in self.used:
+        if is_new and self.read_bytes > DECODED_BYTES_MAX and number in self.used:
             self.write(store, key, number)
             self.used.remove(number)
             del self.pages[number], self.hashes[number]
+            store.cached_items -= PAGE_ITEMS // 4
 
     def write(self, store: Store, key: bytes, number: int) -> None:
         stored = checked(self.pages[number], label(self.slot)) if self.pages[number] else b""

@@ -18,7 +18,7 @@ from .context import KeyedStateStore, RuntimeContext
 from .operators import Emit, Operator, Ports
 from .pickles import copied
 from .state import AggregatingState, ListState, ValueState, clear
-from .store import READ_PAGES_MAX, ListView
+from .store import ListView
 from .timers import MAX_TIME, now_ms
 
 CONTENTS, SESSIONS = "$window", "$sessions"
@@ -200,8 +200,8 @@ class Windowing:
             self.ports.emit(contents)
         else:
             key, elements = [self.task.current_key()] if spec.has_key else [], contents if spec.aggregate is None else [contents]
-            if isinstance(elements, ListView) and elements.pages <= READ_PAGES_MAX:
-                elements = list(elements)
+            if isinstance(elements, ListView):
+                elements = elements.as_list_if_small()
             if hasattr(spec.function, "process"):
                 self.ports.emit_all(spec.function.process(*key, self.context, elements))
             else:

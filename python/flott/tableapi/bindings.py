@@ -5,38 +5,39 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from ..errors import Error
+from ..errors import warn
 from ..program import Program
 from ..tables import Table
 from ..text import identifier
 from .ordering import without_comments
 
 PART = r"(?:(?:`[^`]*`)+|[\w$]+)"
+# Of a name without a database.
 CHANGE = (
-    r"(?i)\s*(?:drop|alter|create(?:\s+or\s+replace)?)\s+(?:temporary\s+)?(?:system\s+)?(table|view|function)\s+"
-    rf"(?!if\s+not\b)(?:if\s+exists\s+)?(?:{PART}\s*\.\s*)*({PART})"
+    r"(?i)\s*(?:drop|alter|create\s+or\s+replace)\s+(?:temporary\s+)?(?:system\s+)?(table|view|function)\s+"
+    rf"(?:if\s+exists\s+)?({PART})(?![\w$]|\s*\.)"
 )
 
 
 class Change(NamedTuple):
-    """A name has got another meaning. `former` is a view with the one that it had."""
+    """A name has lost its meaning. Tables are numbered as their views are."""
 
     name: str
     is_function: bool
+    # The tables that may read it.
+    readers: range
+    # A view with the meaning that it had.
     former: str | None
 
-    def applied(self, query: str) -> str | None:
-        """The query with the former meaning, or None if that is lost."""
-        name = f"(?:{re.escape(identifier(self.name))}|{re.escape(self.name)}(?![\\w$]))"
-        bare = re.sub(r"'[^']*'", "''", without_comments(query))
+    def is_read_by(self, number: int, query: str) -> bool:
+        name, bare = f"(?:{re.escape(identifier(self.name))}|{re.escape(self.name)}(?![\\w$]))", without_comments(query)
         if self.is_function:
-            return None if re.search(rf"(?i)(?<![\w$]){name}\s*\(", bare) else query
-        start = re.search(r"(?i)\b(?:from|table)\b", bare)
-        uses = re.findall(rf"(?:\b(?i:from|join|table)\b|,)\s*({PART}\s*\.\s*)*{name}(?!\s*[.(])", bare[start.start() :] if start else "")
-        if not uses or re.search(rf"{name}\s+(?i:as)\s*\(", bare):
-            return query
-        if any(uses) or not self.former:
-            return None
+            return number in self.readers and bool(re.search(rf"(?i)(?<![\w$]){name}\s*\(", bare))
+        # A needless WITH does no harm.
+        before = r"(?<![\w$.])" if self.former else r"\b(?i:from|join|table)\s+"
+        return number in self.readers and bool(re.search(before + name, bare)) and not re.search(rf"{name}\s+(?i:as)\s*\(", bare)
+
+    def applied(self, query: str) -> str:
         own = f"WITH {identifier(self.name)} AS (SELECT * FROM {self.former})"
         found = re.match(r"(?i)\s*with\b", rest := without_comments(query))
         return f"{own},{rest[found.end() :]}" if found else f"{own}\n{query}"
@@ -45,15 +46,16 @@ class Change(NamedTuple):
 class Bindings:
     def __init__(self, program: Program) -> None:
         self.program = program
-        # Of each table's view, in the order of their creation.
-        self.queries: dict[str, str] = {}
-        # The view behind each name of `create_temporary_view`.
-        self.named: dict[str, str] = {}
+        # The number and the query of each table's view.
+        self.views: dict[str, tuple[int, str]] = {}
+        # For each name of `create_temporary_view` in this database: the view behind it, and the first table that may read it.
+        self.named: dict[str, tuple[str, int]] = {}
         self.changes: list[Change] = []
-        # The views that read a name which has changed, with that name.
-        self.lost: dict[str, str] = {}
         # Each that has been current, from the first USE on.
         self.databases: list[str] = []
+
+    def next_number(self) -> int:
+        return self.program.views + 1
 
     def run(self, statement: str) -> Table:
         """Runs a statement that may change what names mean."""
@@ -63,10 +65,11 @@ class Bindings:
         result = self.program.run(statement)
         if is_use:
             self.databases.append(self.database())
+            self.named.clear()
         elif found := re.match(CHANGE, bare):
-            name = found[2][1:-1].replace("``", "`") if found[2].startswith("`") else found[2]
-            is_function = found[1].lower() == "function"
-            self.keep_views(Change(name, is_function, None if is_function else self.named.pop(identifier(name), None)))
+            name, kind = found[2][1:-1].replace("``", "`") if found[2].startswith("`") else found[2], found[1].lower()
+            former, first = self.named.pop(identifier(name), (None, 0)) if kind == "view" else (None, 0)
+            self.keep_views(Change(name, kind == "function", range(first, self.next_number()), former))
         return result
 
     def database(self) -> str:
@@ -74,34 +77,30 @@ class Bindings:
 
     def keep_views(self, change: Change) -> None:
         self.changes.append(change)
-        for view, query in list(self.queries.items()):
-            kept = change.applied(query)
-            cause = next((self.lost[one] for one in re.findall(r"`UnnamedTable\$\d+`", kept or "") if one in self.lost), None)
-            if kept is None or cause:
-                self.lost[view] = cause or change.name
-                del self.queries[view]
-                self.program.run(f"DROP TEMPORARY VIEW IF EXISTS {view}")
-            elif kept != query:
-                self.queries[view] = kept
-                self.program.run(f"CREATE OR REPLACE TEMPORARY VIEW {view} AS {kept}")
+        for view, (number, query) in self.views.items() if change.former else ():
+            if change.is_read_by(number, query):
+                self.views[view] = number, change.applied(query)
+                self.program.run(f"CREATE OR REPLACE TEMPORARY VIEW {view} AS {self.views[view][1]}")
 
-    def check(self, view: str | None) -> None:
-        if view in self.lost:
-            raise refusal(self.lost[view])
-
-    def kept(self, query: str, changes: int) -> str:
-        """A query from before all but the first `changes`."""
-        for change in self.changes[changes:]:
-            if (kept := change.applied(query)) is None:
-                raise refusal(change.name)
-            query = kept
+    def kept(self, number: int, query: str) -> str:
+        """A table's query for a statement of now."""
+        for change in self.changes:
+            if change.former and change.is_read_by(number, query):
+                query = change.applied(query)
         return query
+
+    def warn_of_changes(self, number: int, query: str) -> None:
+        """Of those that the table, or one that it reads, does not outlast."""
+        lost, waiting, seen = [one for one in self.changes if not one.former], [(number, query)], set[str]()
+        while lost and waiting:
+            number, query = waiting.pop()
+            if name := next((one.name for one in lost if one.is_read_by(number, query)), None):
+                return warn(f"'{name}' has been dropped or changed since the table was made; unlike in PyFlink, the table reads it as it is now")
+            views = set(re.findall(r"`UnnamedTable\$\d+`", query)).intersection(self.views) - seen
+            seen |= views
+            waiting += (self.views[view] for view in views)
 
     def former_database(self, databases: int) -> str | None:
         """That of a table which was made after so many of `databases`, unless it is current."""
         own = self.databases[max(databases - 1, 0)] if self.databases else None
         return own if own and own != self.databases[-1] else None
-
-
-def refusal(name: str) -> Error:
-    return Error(f"the table reads '{name}', which has been dropped or changed since; make the table again", {"code": "unsupported"})

@@ -232,7 +232,7 @@ class TableEnvironment(Refusing):
         return self.from_path(name)
 
     def create_table(self, path: str, descriptor: TableDescriptor, ignoreIfExists: bool = False, kind: str = "TABLE") -> None:
-        self._bindings.run(f"CREATE {kind} {'IF NOT EXISTS ' * ignoreIfExists}{self._path(path)} {descriptor._sql()}")
+        self._program.run(f"CREATE {kind} {'IF NOT EXISTS ' * ignoreIfExists}{self._path(path)} {descriptor._sql()}")
 
     def create_temporary_table(self, path: str, descriptor: TableDescriptor, ignoreIfExists: bool = False) -> None:
         self.create_table(path, descriptor, ignoreIfExists, "TEMPORARY TABLE")
@@ -252,8 +252,8 @@ class TableEnvironment(Refusing):
     def create_temporary_view(self, view_path: str, table_or_data_stream: Table | DataStream[Any], *fields_or_schema: Any) -> None:
         table = table_or_data_stream
         table = table if isinstance(table, Table) else self._from_stream(table, fields_or_schema)
-        self._bindings.run(f"CREATE TEMPORARY VIEW {self._path(view_path)} AS SELECT * FROM {table}")
-        self._bindings.named[last_name(self._path(view_path))] = str(table)
+        self._program.run(f"CREATE TEMPORARY VIEW {self._path(view_path)} AS SELECT * FROM {table}")
+        self._bindings.named[self._path(view_path)] = str(table), self._bindings.next_number()
         if table._order:
             self._ordered[last_name(self._path(view_path))] = table
 

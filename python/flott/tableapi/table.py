@@ -11,7 +11,7 @@ from flott_host.pyflink import Declaration
 
 from ..datastream.common import Refusing, Unsupported
 from ..datastream.typeinfo import fields_of
-from ..errors import Error
+from ..errors import Error, warn
 from ..text import TOKENS, identifier
 from . import ordering
 from .expressions import OF_WINDOW, PLUS, Expression, OfRow, Several, call, col, lit, text_of
@@ -81,7 +81,7 @@ class Sorting(NamedTuple):
 class Table(Refusing):
     def __init__(self, env: TableEnvironment, query: str, sorting: Sorting | None = None, view: str | None = None) -> None:
         self._env, self._query, self._sorting = env, query, sorting
-        self._name, self._changes, self._databases = view, len(env._bindings.changes), len(env._bindings.databases)
+        self._name, self._number, self._databases = view, env._bindings.next_number(), len(env._bindings.databases)
         self._order = sorting.order if sorting else None
         if not sorting:
             str(self)
@@ -91,10 +91,9 @@ class Table(Refusing):
     def _view(self) -> str:
         bindings = self._env._bindings
         if not self._name:
-            view, query = self._env._unnamed(), bindings.kept(self._query, self._changes)
+            view, query = self._env._unnamed(), bindings.kept(self._number, self._query)
             self._env._program.run(f"CREATE TEMPORARY VIEW {view} AS {query}")
-            self._name, bindings.queries[view] = view, query
-        bindings.check(self._name)
+            self._name, bindings.views[view] = view, (self._number, query)
         return f"{database}.{self._name}" if (database := self._former_database()) else self._name
 
     def _former_database(self) -> str | None:
@@ -105,12 +104,12 @@ class Table(Refusing):
     @property
     def _sql(self) -> str:
         """Its query for a statement of now."""
-        self._env._bindings.check(self._name)
-        if not self._former_database():
-            return self._env._bindings.kept(self._query, self._changes)
-        if self._order:
-            raise Error("the table was sorted in another database; sort it after the change of the database", {"code": "unsupported"})
-        return f"SELECT * FROM {self}"
+        self._env._bindings.warn_of_changes(self._number, self._query)
+        if self._former_database():
+            if not self._order:
+                return f"SELECT * FROM {self}"
+            warn("the table was sorted before a change of the database; unlike in PyFlink, its names are looked up in the current one")
+        return self._env._bindings.kept(self._number, self._query)
 
     def __str__(self) -> str:
         if self._order:
