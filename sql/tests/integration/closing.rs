@@ -27,7 +27,7 @@ const TABLES: &str = "
       FROM TUMBLE(TABLE idle, DESCRIPTOR(ts), INTERVAL '9' SECOND) GROUP BY k, window_start, window_end;";
 
 /// Whether all state of each query is dropped with its windows.
-const QUERIES: [(bool, &str); 27] = [
+const QUERIES: [(bool, &str); 28] = [
     (
         true,
         "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY e ORDER BY v DESC, k) AS r FROM hops) WHERE r <= 2",
@@ -71,6 +71,7 @@ const QUERIES: [(bool, &str); 27] = [
     (false, "SELECT s, SUM(v) FROM (SELECT s, v FROM a UNION ALL SELECT s, v FROM b) GROUP BY s"),
     (false, "SELECT * FROM a LEFT JOIN b ON a.k = b.k AND a.s = b.s"),
     (false, "SELECT * FROM a LEFT JOIN a x ON a.k = x.k AND a.e = x.s"),
+    (false, "SELECT * FROM a JOIN b ON a.k = b.k AND a.e = b.s"),
     (false, "SELECT * FROM a JOIN c ON a.k = c.k AND a.s = c.s"),
 ];
 

@@ -52,11 +52,12 @@ impl Bounds {
     }
 }
 
-/// The tables whose watermarks reach a node. `None` if a step assigns its own.
+/// The tables whose watermarks reach a node. `None` if a step assigns its own, or holds them back.
 fn sources(rel: &Rel) -> Option<Vec<&Rc<Source>>> {
     match &rel.op {
         Op::Scan(source) => Some(vec![source]),
         Op::Stream(_) => None,
+        Op::Join { on, .. } if matches!(Joining::of(&rel.inputs, on).method, Method::Interval(_)) => None,
         _ => rel.inputs.iter().map(sources).collect::<Option<Vec<_>>>().map(|all| all.concat()),
     }
 }
@@ -108,7 +109,7 @@ impl Lowering<'_> {
         // The results of an idle table may come after the other's watermark.
         let is_complete =
             || sources(rel).is_some_and(|all| !all.iter().any(|one| one.may_idle(self.settings)));
-        (is_timely || outer == [false; 2] && is_complete()).then_some(Joining {
+        (is_timely || outer == [false; 2] && both[0] == both[1] && is_complete()).then_some(Joining {
             keys,
             rest,
             method: Method::Window(key, delay),
