@@ -57,7 +57,7 @@ impl<'a> Text<'a> {
     }
 
     /// Whether an ASCII character ends at `end`.
-    fn has(&self, character: u8, end: u64) -> io::Result<bool> {
+    pub fn has(&self, character: u8, end: u64) -> io::Result<bool> {
         let bytes = read(self.file, end.saturating_sub(self.unit())..end)?;
         Ok(end.is_multiple_of(self.unit()) && self.units.ends_in(&bytes, character))
     }

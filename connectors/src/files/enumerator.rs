@@ -1,8 +1,8 @@
 //! Assigns file splits, once or continuously.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use encoding_rs::Encoding;
@@ -15,13 +15,15 @@ use flott_dataflow::source::{Assignment, Backlog, SplitEnumerator};
 use flott_schema::{Error, Result};
 
 use super::compression::Compression;
-use super::following::{Assigned, Changed, Layout, Step};
+use super::following::{Assigned, Changed, Layout, Step, identity};
 use super::listing::{FileEntry, FolderFilter, list, sort};
 use super::seen::{Known, Seen};
 use super::split::{FileSplit, Position, SplitCutter};
 
 /// Checkpoints wait for a call, so it ends after so long with files that give nothing.
 const CALL_MAX: Duration = Duration::from_secs(1);
+/// A longer wait for a file is reported.
+const SILENT_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The enumerator of files under one path.
 pub struct FileEnumerator {
@@ -34,14 +36,22 @@ pub struct FileEnumerator {
     files: std::vec::IntoIter<FileEntry>,
     /// Set if only the new records of a changed file are read.
     following: Option<(Layout, Option<&'static Encoding>)>,
-    /// Until when the first of `files` is given time to become complete.
-    waits_until: Option<Instant>,
+    /// Set while the first of `files` is given time to become complete.
+    waiting: Option<Waiting>,
+    /// The file that each task may still be reading.
+    open: BTreeMap<u32, PathBuf>,
     cutter: Option<SplitCutter>,
     watch: Option<Watch>,
     seen: Seen,
     backlog: Backlog,
     /// Whether skipped files have been reported.
     has_told: bool,
+}
+
+struct Waiting {
+    until: Instant,
+    /// When the user is told of it, unless that is done.
+    tells_at: Option<Instant>,
 }
 
 /// A folder that is listed periodically.
@@ -78,7 +88,8 @@ impl FileEnumerator {
             split_bytes,
             files,
             following: None,
-            waits_until: None,
+            waiting: None,
+            open: BTreeMap::new(),
             cutter: None,
             watch,
             seen: Seen::default(),
@@ -144,6 +155,42 @@ impl FileEnumerator {
         }
     }
 
+    fn next(&mut self) -> Result<Assignment<FileSplit>> {
+        if let Some(next) = self.next_known() {
+            return Ok(next);
+        }
+        let Some(due) = self.watch.as_ref().map(|watch| watch.due) else { return Ok(Assignment::NoMore) };
+        self.backlog.drains += 1;
+        let now = Instant::now();
+        if now >= due {
+            let files = self.new_files()?;
+            self.begin(files);
+            self.watch.iter_mut().for_each(|watch| watch.due = now + watch.interval);
+            if let Some(next) = self.next_known() {
+                return Ok(next);
+            }
+        }
+        let due = self.watch.as_ref().map_or(now, |watch| watch.due);
+        Ok(later(due.duration_since(now)))
+    }
+
+    /// A restored split would read the file that has its path now.
+    fn check_open(&mut self, path: &Path) -> Result<()> {
+        let known = self.seen.0.get(path).and_then(|known| known.assigned?.identity);
+        if known.is_none() || identity(path) == known {
+            return Ok(());
+        }
+        let Some(renamed) = self.list()?.into_iter().find(|file| identity(&file.path) == known) else {
+            return Ok(());
+        };
+        Err(Error::bad_input(format!(
+            "'{}' was renamed to '{}' while it was read",
+            path.display(),
+            renamed.path.display()
+        ))
+        .with_remedy("give it its former name until the job has read it, or start without the snapshot"))
+    }
+
     /// `None` once all listed files are assigned.
     fn next_known(&mut self) -> Option<Assignment<FileSplit>> {
         let began = Instant::now();
@@ -152,7 +199,8 @@ impl FileEnumerator {
                 return Some(Assignment::Split(split));
             }
             let (entry, now) = (self.files.as_slice().first()?.clone(), Instant::now());
-            let wait = self.waits_until.map_or(Duration::ZERO, |until| until.duration_since(now));
+            let wait =
+                self.waiting.as_ref().map_or(Duration::ZERO, |waiting| waiting.until.duration_since(now));
             if !wait.is_zero() || now - began > CALL_MAX {
                 return Some(later(wait));
             }
@@ -160,11 +208,20 @@ impl FileEnumerator {
             let range = match self.unread(&entry, compression) {
                 Ok(range) => range,
                 Err(wait) => {
-                    self.waits_until = Some(now + wait);
+                    let mut tells_at =
+                        self.waiting.take().map_or(Some(now + SILENT_WAIT_MAX), |waiting| waiting.tells_at);
+                    if tells_at.take_if(|time| *time <= now).is_some() {
+                        notices::say(&format!(
+                            "'{}' may be incomplete, so it and later files wait until it stops changing",
+                            entry.path.display()
+                        ));
+                    }
+                    self.waiting = Some(Waiting { until: now + wait, tells_at });
                     return Some(later(wait));
                 }
             };
             self.files.next();
+            self.waiting = None;
             let entry = FileEntry { length: range.end, ..entry };
             if range.start == 0 {
                 self.cutter = Some(SplitCutter::new(entry, compression, self.split_bytes));
@@ -186,7 +243,17 @@ impl FileEnumerator {
         let changed =
             Changed { entry, former: known.assigned, layout, encoding, is_watched: self.watch.is_some() };
         let (range, is_done) = match changed.step() {
-            Step::Wait(wait) => return Err(wait),
+            Step::Wait(wait, now) => {
+                if let (Some(now), [first, ..]) = (now, self.files.as_mut_slice()) {
+                    known.stamp = (now.length, now.modified_ns);
+                    (first.length, first.modified_ns) = known.stamp;
+                }
+                return Err(wait);
+            }
+            Step::Forget => {
+                known.assigned = None;
+                (0..0, true)
+            }
             Step::Skip { is_done } => (0..0, is_done),
             Step::Read { range, assigned } => {
                 known.assigned = Some(assigned);
@@ -230,23 +297,13 @@ impl FileEnumeratorState {
 impl SplitEnumerator for FileEnumerator {
     type Split = FileSplit;
 
-    fn next_split(&mut self, _subtask: u32) -> Result<Assignment<FileSplit>> {
-        if let Some(next) = self.next_known() {
-            return Ok(next);
-        }
-        let Some(due) = self.watch.as_ref().map(|watch| watch.due) else { return Ok(Assignment::NoMore) };
-        self.backlog.drains += 1;
-        let now = Instant::now();
-        if now >= due {
-            let files = self.new_files()?;
-            self.begin(files);
-            self.watch.iter_mut().for_each(|watch| watch.due = now + watch.interval);
-            if let Some(next) = self.next_known() {
-                return Ok(next);
-            }
-        }
-        let due = self.watch.as_ref().map_or(now, |watch| watch.due);
-        Ok(later(due.duration_since(now)))
+    fn next_split(&mut self, subtask: u32) -> Result<Assignment<FileSplit>> {
+        let next = self.next()?;
+        match &next {
+            Assignment::Split(split) => self.open.insert(subtask, split.path.clone()),
+            _ => self.open.remove(&subtask),
+        };
+        Ok(next)
     }
 
     fn reports_backlog() -> bool {
@@ -264,7 +321,8 @@ impl SplitEnumerator for FileEnumerator {
         encode_value(&self.state(), &mut bytes)?;
         if self.following.is_some() && !self.seen.0.is_empty() {
             // In the order of `seen`. Versions that do not follow appends ignore it.
-            encode_value(&Vec::from_iter(self.seen.0.values().map(|known| known.assigned)), &mut bytes)?;
+            let assigned = Vec::from_iter(self.seen.0.values().map(|known| known.assigned));
+            encode_value(&(assigned, Vec::from_iter(self.open.values())), &mut bytes)?;
         }
         Ok(bytes)
     }
@@ -287,23 +345,25 @@ impl SplitEnumerator for FileEnumerator {
             }
             files.clear();
         }
-        let assigned: Vec<Option<Assigned>> = if state.is_empty() {
+        let (assigned, open): (Vec<Option<Assigned>>, Vec<PathBuf>) = if state.is_empty() {
             // Older snapshots have them in the order of their bytes.
             sort(&mut files);
             let waiting = HashSet::<_>::from_iter(files.iter().map(|file| &file.path));
             let is_read = |file: &FileEntry| file.length > 0 && !waiting.contains(&file.path);
-            seen.iter()
-                .map(|file| is_read(file).then(|| Assigned { length: file.length, ..Assigned::default() }))
-                .collect()
+            let assigned = |file: &FileEntry| {
+                is_read(file).then(|| Assigned { length: file.length, ..Assigned::default() })
+            };
+            (seen.iter().map(assigned).collect(), Vec::new())
         } else {
             decode_value(state)?
         };
         let is_one_file =
             if self.watch.is_some() { with_content(&seen) <= 1 } else { self.backlog.is_ordered };
         let known = |(file, assigned): (FileEntry, _)| {
-            (file.path, Known { stamp: (file.length, file.modified_ns), assigned })
+            (file.path, Known { stamp: (file.length, file.modified_ns), assigned, was_absent: false })
         };
         self.seen = Seen(seen.into_iter().zip(assigned).map(known).collect());
+        open.iter().try_for_each(|path| self.check_open(path))?;
         if was_watched && self.watch.is_none() {
             // The scan must not end without the files that have come since.
             files.extend(self.new_files()?);

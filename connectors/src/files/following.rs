@@ -47,10 +47,12 @@ pub struct Assigned {
     /// `None` in an object store, and for the files of a snapshot that has no checksums.
     pub checksum: Option<u32>,
     pub end_bytes: u64,
+    /// The checksum of its first page.
+    pub head: u32,
     /// Stays the same if the file is renamed.
     pub identity: Option<u64>,
-    /// Whether its writer has paused within a line.
-    pub cuts_lines: bool,
+    /// Whether its writer is known to end its lines, so that an open one is probably incomplete.
+    pub ends_lines: bool,
 }
 
 /// An inode's number is soon reused, so it needs its time of creation.
@@ -61,8 +63,10 @@ pub fn identity(path: &Path) -> Option<u64> {
 }
 
 pub enum Step {
-    /// The file may be incomplete. Later files wait too, which keeps their order.
-    Wait(Duration),
+    /// The file may be incomplete. Later files wait too, which keeps their order. The metadata replaces that of its listing.
+    Wait(Duration, Option<fs::Metadata>),
+    /// It is empty, so whatever it gets is new.
+    Forget,
     /// Nothing is new, or the next listing has to tell.
     Skip {
         is_done: bool,
@@ -125,9 +129,10 @@ impl Changed<'_> {
     }
 
     fn warn_of_repeats(&self) {
-        if self.former.is_some() {
+        if let Some(former) = self.former {
+            let change = if former.checksum.is_some() { "was rewritten" } else { "has changed" };
             notices::say(&format!(
-                "'{}' was rewritten, so it is read again from its beginning; the rows of its former content stay",
+                "'{}' {change}, so it is read again from its beginning; the rows of its former content stay",
                 self.entry.path.display()
             ));
         }
@@ -136,15 +141,21 @@ impl Changed<'_> {
     fn look(self) -> io::Result<Step> {
         let FileEntry { path, length, modified_ns } = self.entry;
         let (length, file, now) = (*length, InputFile::open(path)?, fs::metadata(path)?);
-        if length == 0 || now.length < length && self.is_watched {
-            return Ok(Step::Skip { is_done: length == 0 });
+        let (age, is_unchanged) = (self.age(), (now.length, now.modified_ns) == (length, *modified_ns));
+        let identity = identity(path);
+        // Only a listing tells where a rotated log has gone.
+        let is_other = self.former.is_some_and(|former| former.identity != identity);
+        if self.is_watched
+            && (now.length < length || is_other && !is_unchanged && self.layout != Layout::Whole)
+        {
+            return Ok(Step::Skip { is_done: false });
         }
-        let kept = match self.former.filter(|former| former.length <= now.length) {
-            Some(former) if former.checksum == Some(checksum(&file, former.length, former.end_bytes)?) => {
-                Some(former)
-            }
-            _ => None,
-        };
+        if length == 0 {
+            // A copy over an older version begins so too.
+            let is_emptied = self.former.is_none() || is_unchanged && age >= QUIET;
+            return Ok(if is_emptied { Step::Forget } else { Step::Skip { is_done: false } });
+        }
+        let kept = self.kept(&file, now.length)?;
         if kept.is_some_and(|kept| kept.length >= length) {
             return Ok(Step::Skip { is_done: true });
         }
@@ -157,20 +168,18 @@ impl Changed<'_> {
             let next = text.next_line(kept.length, length)?;
             (is_cut, start) = (next.is_none(), next.map_or_else(|| text.line_start(kept.length), Ok)?);
         }
-        let cuts_lines = is_cut || kept.is_some_and(|kept| kept.cuts_lines);
-        let quiet = if cuts_lines || length.is_multiple_of(PAGE_BYTES) { BUFFERED_QUIET } else { QUIET };
-        let (age, is_unchanged) = (self.age(), (now.length, now.modified_ns) == (length, *modified_ns));
+        let ends_lines = is_cut || kept.is_some_and(|kept| kept.ends_lines);
+        let quiet = if ends_lines || length.is_multiple_of(PAGE_BYTES) { BUFFERED_QUIET } else { QUIET };
+        let is_complete = !self.is_watched || is_unchanged && age >= quiet;
         let end = match &text {
-            _ if !self.is_watched || is_unchanged && age >= quiet => length,
-            Some(text) => text.last_record_end(start..length)?,
-            None => 0,
+            _ if is_complete => length,
+            Some(text) if !self.may_be_copy(&file, now.length)? => text.last_record_end(start..length)?,
+            _ => return Ok(Step::Wait(QUIET.min(quiet.saturating_sub(age)), Some(now))),
         };
-        // A file that is being copied over an older version is shorter than that for a while.
-        let may_become_append = self.former.is_some_and(|former| former.length > now.length);
         // A new file may be complete after all, so none may overtake it.
-        let patience = if kept.is_none() && is_unchanged && end < length { quiet } else { QUIET };
-        if self.is_watched && age < patience && (end < length || may_become_append) {
-            return Ok(Step::Wait(QUIET.min(patience - age)));
+        let patience = if kept.is_none() && is_unchanged { quiet } else { QUIET };
+        if end < length && age < patience {
+            return Ok(Step::Wait(QUIET.min(patience - age), None));
         }
         if end <= start {
             return Ok(Step::Skip { is_done: start == length });
@@ -188,8 +197,28 @@ impl Changed<'_> {
             _ if is_appended => LOG_END_BYTES,
             _ => END_BYTES,
         };
-        let (checksum, identity) = (Some(checksum(&file, end, end_bytes)?), identity(path));
-        let assigned = Assigned { length: end, checksum, end_bytes, identity, cuts_lines };
+        let has_line_feed = text.map_or(Ok(false), |text| text.has(b'\n', length))?;
+        let assigned = Assigned {
+            length: end,
+            checksum: Some(checksum(&file, end, end_bytes)?),
+            end_bytes,
+            head: checksum(&file, end.min(PAGE_BYTES), PAGE_BYTES)?,
+            identity,
+            ends_lines: ends_lines || is_unchanged && end == length && has_line_feed,
+        };
         Ok(Step::Read { range: start..end, assigned })
+    }
+
+    /// What was assigned, if the file still begins with it.
+    fn kept(&self, file: &InputFile, length: u64) -> io::Result<Option<Assigned>> {
+        let Some(former) = self.former.filter(|former| former.length <= length) else { return Ok(None) };
+        let found = checksum(file, former.length, former.end_bytes)?;
+        Ok((former.checksum == Some(found)).then_some(former))
+    }
+
+    /// A file that is being copied over an older version is shorter than that for a while, and begins alike.
+    fn may_be_copy(&self, file: &InputFile, length: u64) -> io::Result<bool> {
+        let Some(former) = self.former.filter(|former| former.length > length) else { return Ok(false) };
+        Ok(length < PAGE_BYTES || checksum(file, PAGE_BYTES, PAGE_BYTES)? == former.head)
     }
 }

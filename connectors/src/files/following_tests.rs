@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use proptest::prelude::*;
 
-use flott_dataflow::source::Source;
+use flott_dataflow::source::{Assignment, Source, SplitEnumerator};
 
 use super::content::Text;
 use super::following::{Assigned, Changed, Layout, Step};
@@ -89,8 +89,7 @@ fn only_appended_lines_are_read() {
     assert_eq!(folder.append("a", "\r\n").lines(), "");
     assert_eq!(folder.append("a", "5").lines(), "5");
     assert_eq!(folder.append("a", "\n6\n").lines(), "6");
-    assert_eq!(folder.write("a", "").lines(), "", "a copy begins so");
-    assert_eq!(folder.append("a", "1\n2\n3\n\n4\r\n5\n6\n7\n").lines(), "7");
+    assert_eq!(folder.write("a", "1\n2\n3\n\n4\r\n5\n6\n7\n").lines(), "7");
     folder.append("a", "8\n").write("b", "9");
     let bounded = folder.text();
     assert_eq!(folder.read(&bounded), ["8", "9"]);
@@ -104,6 +103,8 @@ fn a_rewritten_file_and_a_line_that_has_grown_are_read_again() {
     assert_eq!(folder.write("a", "1\n2\n3\n4\n").lines(), "1|2|3|4");
     assert_eq!(folder.write("a", "1\n2").lines(), "1|2");
     assert_eq!(folder.append("a", "5\n6\n").lines(), "25|6");
+    assert_eq!(folder.write("a", "").lines(), "");
+    assert_eq!(folder.append("a", "1\n25\n6\n").lines(), "1|25|6");
 }
 
 #[test]
@@ -117,6 +118,35 @@ fn a_renamed_file_goes_on_before_its_successor() {
     // It may get the inode of the deleted one.
     fs::remove_file(folder.path("log")).unwrap();
     assert_eq!(folder.write("other", "4\n").lines(), "4");
+}
+
+#[test]
+fn a_restore_refuses_a_half_read_file_that_was_renamed() {
+    let mut folder = Folder::new();
+    let source = folder.write("log", "1\n").text().monitor_continuously(INTERVAL);
+    let mut first = source.enumerator(1).unwrap();
+    assert!(matches!(first.next_split(0), Ok(Assignment::Split(_))));
+    let open = first.snapshot().unwrap();
+    assert!(matches!(first.next_split(0), Ok(Assignment::Later(_))));
+    folder.rename("log", "log.1").write("log", "2\n");
+    let restored = |state: &[u8]| source.enumerator(1).unwrap().restore(state);
+    assert!(restored(&open).unwrap_err().to_string().contains("log.1' while it was read"));
+    restored(&first.snapshot().unwrap()).unwrap();
+}
+
+#[test]
+fn no_file_overtakes_one_that_cannot_be_read_in_parts() {
+    let mut folder = Folder::new();
+    let source = folder.write("0", "0\n").write("1.gz", "x").write("2", "2\n").text();
+    let mut files = source.monitor_continuously(INTERVAL).enumerator(1).unwrap();
+    assert!(matches!(files.next_split(0), Ok(Assignment::Split(_))));
+    folder.append("1.gz", "y");
+    assert!(matches!(files.next_split(0), Ok(Assignment::Later(_))));
+    let next = std::iter::repeat_with(|| files.next_split(0).unwrap())
+        .find(|next| !matches!(next, Assignment::Later(_)));
+    assert!(
+        matches!(next, Some(Assignment::Split(split)) if split.length == 2 && split.path.ends_with("1.gz"))
+    );
 }
 
 #[test]
@@ -154,9 +184,15 @@ fn the_files_of_a_snapshot_without_checksums_are_read_again_only_if_they_change(
 
 #[test]
 fn the_form_in_snapshots_is_frozen() {
-    let file =
-        Assigned { length: 300, checksum: Some(7), end_bytes: 4096, identity: Some(9), cuts_lines: true };
-    check_frozen("assigned starts of files", &vec![Some(file), None]);
+    let file = Assigned {
+        length: 300,
+        checksum: Some(7),
+        end_bytes: 4096,
+        head: 5,
+        identity: Some(9),
+        ends_lines: true,
+    };
+    check_frozen("assigned starts of files", &(vec![Some(file), None], vec![PathBuf::from("a")]));
 }
 
 /// The range that is read of a file which goes on growing after its listing.
@@ -168,8 +204,7 @@ fn read_while_growing(path: &Path, layout: Layout, former: &mut Option<Assigned>
             *former = Some(assigned);
             range.start as usize..range.end as usize
         }
-        Step::Skip { .. } => 0..0,
-        Step::Wait(_) => panic!("it was listed long ago"),
+        _ => 0..0,
     }
 }
 

@@ -1,6 +1,7 @@
 //! The files of a watched folder that have been listed, so that each is read once.
 
 use std::collections::HashMap;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use super::following::{Assigned, identity};
@@ -11,6 +12,8 @@ pub(super) struct Known {
     pub stamp: (u64, u128),
     /// Only a source that follows appends has it.
     pub assigned: Option<Assigned>,
+    /// Whether a listing has found no file at all.
+    pub was_absent: bool,
 }
 
 /// Deleted files are dropped.
@@ -27,6 +30,7 @@ impl Seen {
     ) -> Vec<FileEntry> {
         // Its volume may not be mounted.
         if listed.is_empty() {
+            self.0.values_mut().for_each(|known| known.was_absent = true);
             return listed;
         }
         let mut known = std::mem::take(&mut self.0);
@@ -52,7 +56,13 @@ impl Seen {
             if former.as_ref().is_none_or(|former| former.stamp != stamp) {
                 new.push(entry.clone());
             }
-            self.0.insert(entry.path, Known { stamp, assigned: former.and_then(|former| former.assigned) });
+            let is_same = |former: &Known| {
+                !former.was_absent
+                    || former.stamp == stamp
+                    || former.assigned.and_then(|file| file.identity) == identity(&entry.path)
+            };
+            let assigned = former.filter(is_same).and_then(|former| former.assigned);
+            self.0.insert(entry.path, Known { stamp, assigned, was_absent: false });
         }
         // A run without the filter must not read these again.
         let mut folders = HashMap::new();
@@ -61,24 +71,23 @@ impl Seen {
             !*folders.entry(folder.to_path_buf()).or_insert_with(|| filter.reaches(root, folder))
                 || !filter.takes_file(root, path)
         }));
-        let gone = known.into_values().chain(moved.into_values().flatten().map(|(_, file)| file));
-        self.follow_renames(&mut new, gone.filter_map(|file| file.assigned));
+        let gone = known.into_iter().chain(moved.into_values().flatten());
+        self.follow_renames(&mut new, gone.filter_map(|(path, file)| Some((path, file.assigned?))));
         new
     }
 
     /// Moves what was read of a file to its new name. Such files come first, since the rest of a rotated log precedes its successor.
-    fn follow_renames(&mut self, new: &mut [FileEntry], gone: impl Iterator<Item = Assigned>) {
+    fn follow_renames(&mut self, new: &mut [FileEntry], gone: impl Iterator<Item = (PathBuf, Assigned)>) {
         let changed =
-            new.iter().filter_map(|entry| Some((Some(&entry.path), self.0.get(&entry.path)?.assigned?)));
-        let by_identity =
-            |(path, file): (Option<&PathBuf>, Assigned)| Some((file.identity?, (path.cloned(), file)));
-        let mut former: HashMap<_, _> =
-            gone.map(|file| (None, file)).chain(changed).filter_map(by_identity).collect();
+            new.iter().filter_map(|entry| Some((entry.path.clone(), self.0.get(&entry.path)?.assigned?)));
+        let mut former =
+            HashMap::<_, _>::from_iter(gone.chain(changed).filter_map(|file| Some((file.1.identity?, file))));
         let mut renamed = HashMap::new();
         for entry in new.iter() {
             let found = (!former.is_empty()).then(|| former.remove(&identity(&entry.path)?)).flatten();
-            if let Some((from, file)) = found.filter(|(from, _)| from.as_ref() != Some(&entry.path)) {
-                from.and_then(|from| self.0.get_mut(&from)).into_iter().for_each(|left| left.assigned = None);
+            let is_renamed = |from: &Path| from != entry.path && partition(from).eq(partition(&entry.path));
+            if let Some((from, file)) = found.filter(|(from, _)| is_renamed(from)) {
+                self.0.entry(from).and_modify(|left| left.assigned = None);
                 renamed.insert(entry.path.clone(), file);
             }
         }
@@ -87,4 +96,9 @@ impl Seen {
             self.0.entry(path).and_modify(|known| known.assigned = Some(file));
         }
     }
+}
+
+/// The folders such as `day=1`, whose values are part of a file's rows.
+fn partition(file: &Path) -> impl Iterator<Item = &OsStr> {
+    file.parent().into_iter().flatten().filter(|name| name.as_encoded_bytes().contains(&b'='))
 }
