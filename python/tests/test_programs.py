@@ -107,7 +107,8 @@ with counts.execute_and_collect() as rows:
 
 
 def test_a_restart_is_reported_with_its_cause(tmp_path):
-    (tmp_path / "job.py").write_text(f"{START}env.enable_checkpointing(1000).from_collection([0]).map(lambda n: 1 / n).print()\nenv.execute()")
+    body = "env.enable_checkpointing(1000).from_collection([0]).map(lambda n: 1 / n).print()\nenv.execute()"
+    (tmp_path / "job.py").write_text(START + body)
     done = flott_run("-Drestart-strategy.type=fixed-delay", "-Drestart-strategy.fixed-delay.delay=1ms", tmp_path / "job.py")
     assert any("ZeroDivisionError" in line and "is restarted" in line for line in done.stderr.splitlines()), done.stderr
 

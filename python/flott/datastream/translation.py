@@ -289,7 +289,8 @@ class Translation:
     def add_sink(self, node: Node) -> None:
         name, work, type = self.name(node), node.work, node.type
         if isinstance(work, Sink):
-            columns = Columns([("v", "BYTES")], tuple, {"connector": "python", "stage": self.store(name, SinkStage(name, node.code or work))})
+            stage = self.store(name, SinkStage(name, node.code or work))
+            columns = Columns([("v", "BYTES")], tuple, {"connector": "python", "stage": stage})
             rows = " UNION ALL ".join(f"SELECT v FROM ({self.pickles(edge)})" for edge in node.inputs)
         else:
             printing = Columns([("line", "STRING")], lambda value: (work + type.printed(value),), {"connector": "python"})

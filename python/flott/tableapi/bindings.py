@@ -95,7 +95,7 @@ class Bindings:
         while lost and waiting:
             number, query = waiting.pop()
             if name := next((one.name for one in lost if one.is_read_by(number, query)), None):
-                return warn(f"'{name}' has been dropped or changed since the table was made; unlike in PyFlink, the table reads it as it is now")
+                return warn(f"'{name}' has been dropped or changed since the table was made; unlike in PyFlink, it is read as it is now")
             views = set(re.findall(r"`UnnamedTable\$\d+`", query)).intersection(self.views) - seen
             seen |= views
             waiting += (self.views[view] for view in views)
