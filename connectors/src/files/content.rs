@@ -15,6 +15,8 @@ use crate::fs::InputFile;
 const READ_BYTES: u64 = 256 << 10;
 /// Enough to detect an encoding.
 const HEAD_BYTES: u64 = 256;
+/// The usual delimiters. Each file may have another.
+const FIELD_ENDS: &[u8] = b",;\t|:\n\r";
 
 fn read(file: &InputFile, range: Range<u64>) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
@@ -65,6 +67,7 @@ impl<'a> Text<'a> {
     /// The end of the last whole record of a range that begins with one, or else its start.
     pub fn last_record_end(&self, range: Range<u64>) -> io::Result<u64> {
         let (mut last, mut is_quoted, unit) = (range.start, false, self.units.byte_count());
+        let mut closed_at = None;
         for piece in pieces(range) {
             let bytes = read(self.file, piece.clone())?;
             for at in memchr2_iter(b'\n', self.quote.unwrap_or(b'\n'), &bytes) {
@@ -73,9 +76,13 @@ impl<'a> Text<'a> {
                     continue;
                 }
                 if bytes[at] != b'\n' {
-                    // As in `5" disk`, a quote within a word opens nothing.
-                    let is_in_word = at >= unit && bytes[at - unit].is_ascii_alphanumeric();
-                    is_quoted = !is_quoted && !is_in_word;
+                    // It opens only a field, or goes on after a doubled quote. In `5" disk` it is text.
+                    let (end, before) = (piece.start + upto.len() as u64, bytes[..at].iter());
+                    let before = before.rev().skip(unit - 1).step_by(unit).find(|byte| **byte != b' ');
+                    let opens = closed_at == Some(end - unit as u64)
+                        || before.is_none_or(|byte| FIELD_ENDS.contains(byte));
+                    closed_at = is_quoted.then_some(end);
+                    is_quoted = !is_quoted && opens;
                 } else if !is_quoted {
                     last = piece.start + upto.len() as u64;
                 }

@@ -363,7 +363,8 @@ impl SplitEnumerator for FileEnumerator {
             (file.path, Known { stamp: (file.length, file.modified_ns), assigned, was_absent: false })
         };
         self.seen = Seen(seen.into_iter().zip(assigned).map(known).collect());
-        open.iter().try_for_each(|path| self.check_open(path))?;
+        let rest = cutter.clone().and_then(|mut cutter| cutter.next()).map(|split| split.path);
+        open.iter().chain(&rest).try_for_each(|path| self.check_open(path))?;
         if was_watched && self.watch.is_none() {
             // The scan must not end without the files that have come since.
             files.extend(self.new_files()?);

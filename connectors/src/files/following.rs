@@ -21,6 +21,8 @@ const QUIET: Duration = Duration::from_secs(1);
 const BUFFERED_QUIET: Duration = Duration::from_secs(60);
 /// Buffers are multiples of this.
 const PAGE_BYTES: u64 = 4096;
+/// They tell early that a shorter file is no copy under way.
+const HEAD_BYTES: [u64; 2] = [64, PAGE_BYTES];
 /// What a checksum covers at each end of a file.
 const END_BYTES: u64 = 32 << 20;
 /// The same for a log, which is checked at each listing.
@@ -47,8 +49,8 @@ pub struct Assigned {
     /// `None` in an object store, and for the files of a snapshot that has no checksums.
     pub checksum: Option<u32>,
     pub end_bytes: u64,
-    /// The checksum of its first page.
-    pub head: u32,
+    /// The checksums of its first [`HEAD_BYTES`].
+    pub heads: [u32; 2],
     /// Stays the same if the file is renamed.
     pub identity: Option<u64>,
     /// Whether its writer is known to end its lines, so that an open one is probably incomplete.
@@ -156,8 +158,8 @@ impl Changed<'_> {
             return Ok(if is_emptied { Step::Forget } else { Step::Skip { is_done: false } });
         }
         let kept = self.kept(&file, now.length)?;
-        if kept.is_some_and(|kept| kept.length >= length) {
-            return Ok(Step::Skip { is_done: true });
+        if let Some(kept) = kept.filter(|kept| kept.length >= length) {
+            return Ok(Step::Read { range: 0..0, assigned: Assigned { identity, ..kept } });
         }
         let text = match self.layout {
             Layout::Lines { quote } => Some(Text::new(&file, length, self.encoding, quote)?),
@@ -198,11 +200,12 @@ impl Changed<'_> {
             _ => END_BYTES,
         };
         let has_line_feed = text.map_or(Ok(false), |text| text.has(b'\n', length))?;
+        let head = |bytes: u64| checksum(&file, end.min(bytes), bytes);
         let assigned = Assigned {
             length: end,
             checksum: Some(checksum(&file, end, end_bytes)?),
             end_bytes,
-            head: checksum(&file, end.min(PAGE_BYTES), PAGE_BYTES)?,
+            heads: [head(HEAD_BYTES[0])?, head(HEAD_BYTES[1])?],
             identity,
             ends_lines: ends_lines || is_unchanged && end == length && has_line_feed,
         };
@@ -219,6 +222,7 @@ impl Changed<'_> {
     /// A file that is being copied over an older version is shorter than that for a while, and begins alike.
     fn may_be_copy(&self, file: &InputFile, length: u64) -> io::Result<bool> {
         let Some(former) = self.former.filter(|former| former.length > length) else { return Ok(false) };
-        Ok(length < PAGE_BYTES || checksum(file, PAGE_BYTES, PAGE_BYTES)? == former.head)
+        let longest = HEAD_BYTES.into_iter().zip(former.heads).rfind(|(bytes, _)| *bytes <= length);
+        longest.map_or(Ok(true), |(bytes, head)| Ok(checksum(file, bytes, bytes)? == head))
     }
 }

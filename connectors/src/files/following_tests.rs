@@ -115,6 +115,9 @@ fn a_renamed_file_goes_on_before_its_successor() {
     assert_eq!(folder.append("up.part", "y\n").rename("up.part", "up").lines(), "2|y|1|3");
     folder.rename("log.1", "log.2").rename("log", "log.1").write("log", "4\n");
     assert_eq!(folder.lines(), "4");
+    assert_eq!(folder.write("copy", "4\n").rename("copy", "log").lines(), "");
+    assert_eq!(folder.rename("log", "log.0").lines(), "");
+    folder.rename("log.0", "log");
     // It may get the inode of the deleted one.
     fs::remove_file(folder.path("log")).unwrap();
     assert_eq!(folder.write("other", "4\n").lines(), "4");
@@ -188,7 +191,7 @@ fn the_form_in_snapshots_is_frozen() {
         length: 300,
         checksum: Some(7),
         end_bytes: 4096,
-        head: 5,
+        heads: [4, 5],
         identity: Some(9),
         ends_lines: true,
     };
@@ -219,7 +222,7 @@ fn a_line_may_begin_far_before_its_cut() {
 proptest! {
     #[test]
     fn a_file_that_is_being_written_is_read_in_whole_records(
-        records in prop::collection::vec("[a-c]{0,3}(5\"x)?,\"([a,\n]|\"\"){0,4}\"\r?\n", 1..12),
+        records in prop::collection::vec("[a-c]{0,3}(5 ?\"x)?,\"([a,\n]|\"\"){0,4}\"\r?\n", 1..12),
         writes in prop::collection::vec(1..9usize, 120),
     ) {
         let (mut folder, all) = (Folder::new(), records.concat());
