@@ -171,8 +171,8 @@ pub trait Mirror: Send + Sync {
         Ok(0)
     }
 
-    /// For each writer, a count that the target stores with each commit. `None` before a claim.
-    fn commits(&self) -> Option<Vec<u64>> {
+    /// The table of the claim, and for each writer a count that the target stores with each commit. `None` before a claim.
+    fn commits(&self) -> Option<(TableName, Vec<u64>)> {
         None
     }
 

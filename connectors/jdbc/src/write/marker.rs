@@ -30,6 +30,8 @@ pub struct Attempt {
     job: u128,
     sink: u128,
     id: u128,
+    /// Those that its snapshot relies on.
+    commits: u64,
 }
 
 impl Attempt {
@@ -39,7 +41,16 @@ impl Attempt {
 
     pub fn new(job: u128, sink: u128) -> Self {
         let random = || u128::from(RandomState::new().hash_one(std::process::id()));
-        Attempt { job, sink, id: random() << 64 | random() }
+        Attempt { job, sink, id: random() << 64 | random(), commits: 0 }
+    }
+
+    pub fn after(self, commits: u64) -> Self {
+        Attempt { commits, ..self }
+    }
+
+    /// The count of a row that is new or has lost commits. No other copy of the row has as many.
+    fn commits_ahead(self) -> u64 {
+        if self.commits > 0 { self.commits + COMMITS_AHEAD } else { 0 }
     }
 }
 
@@ -47,6 +58,7 @@ impl Attempt {
 pub struct Marker {
     /// Quoted.
     name: String,
+    schema: String,
     attempt: Attempt,
     /// The row has at least so many. 0 if they are not counted.
     commits: Arc<AtomicU64>,
@@ -64,22 +76,24 @@ pub fn stored_commits(connection: &mut dyn Connection, schema: &str, sink: u128)
 }
 
 /// The commits of a sink's row that a snapshot relies on, since it no longer holds their changes. Snapshots hold it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Committed {
+    pub schema: String,
     pub sink: u128,
     pub commits: u64,
 }
 
 impl Committed {
     /// Call it before a claim, which counts as a commit. `table` describes the sink's table.
-    pub fn check(self, connection: &mut dyn Connection, schema: &str, table: &str) -> Result<()> {
-        let (Committed { sink, commits }, name) = (self, quoted(connection, schema, NAME));
+    pub fn check(&self, connection: &mut dyn Connection, table: &str) -> Result<()> {
+        let Committed { ref schema, sink, commits } = *self;
+        let name = quoted(connection, schema, NAME);
         match (commits > 0).then(|| stored_commits(connection, schema, sink)) {
             Some(Ok(Some(stored))) if stored < commits => Err(Error::configuration(format!(
                 "{table} lacks changes that the job has committed, as after the restore of a backup or a failover"
             ))
             .with_remedy(format!(
-                "restore a snapshot from before that loss, or start anew with empty tables; to go on without those changes, \
+                "restore a snapshot from before that loss, with a new folder for any --state, or start anew with empty tables; to go on without those changes, \
                  run DELETE FROM {name} WHERE sink = '{sink:032x}'"
             ))),
             Some(Ok(None)) => {
@@ -130,8 +144,8 @@ impl Marker {
                 created?;
             }
         }
-        let (marker, Attempt { job, sink, id }) =
-            (Marker { name, attempt, commits: Arc::default() }, attempt);
+        let (marker, Attempt { job, sink, id, .. }) =
+            (Marker { name, schema: schema.into(), attempt, commits: Arc::default() }, attempt);
         let name = &marker.name;
         let claim = format!(
             "UPDATE {name} SET job = '{job:032x}', attempt = '{id:032x}', commits = commits + 1, committed_ms = {} \
@@ -167,12 +181,12 @@ impl Marker {
         Ok(number_of(connection, "checkpoint_id", &self.name, self.attempt.sink)?.unwrap_or(0))
     }
 
-    /// Starts to count commits. A row with fewer than `known` skips ahead, so that no other copy of it has as many.
-    pub fn count_from(&self, connection: &mut dyn Connection, known: u64) -> Result<()> {
+    /// Reads the count of commits, and lets a row that has lost some skip ahead.
+    pub fn begin_count(&self, connection: &mut dyn Connection) -> Result<()> {
         let (name, sink) = (&self.name, self.attempt.sink);
         let mut commits = number_of(connection, "commits", name, sink)?.unwrap_or(0);
-        if commits <= known && known > 0 {
-            commits = known + COMMITS_AHEAD;
+        if commits <= self.attempt.commits {
+            commits = self.attempt.commits_ahead();
             connection
                 .execute(&format!("UPDATE {name} SET commits = {commits} WHERE sink = '{sink:032x}'"))?;
         }
@@ -186,7 +200,7 @@ impl Marker {
     }
 
     pub fn committed(&self) -> Committed {
-        Committed { sink: self.attempt.sink, commits: self.commits() }
+        Committed { schema: self.schema.clone(), sink: self.attempt.sink, commits: self.commits() }
     }
 
     pub fn commits(&self) -> u64 {
@@ -194,10 +208,10 @@ impl Marker {
     }
 
     fn insert(&self, connection: &mut dyn Connection, checkpoint: u64) -> Result<u64> {
-        let (Attempt { job, sink, id }, name) = (self.attempt, &self.name);
+        let (Attempt { job, sink, id, .. }, name) = (self.attempt, &self.name);
         connection.execute(&format!(
             "INSERT INTO {name} VALUES ('{sink:032x}', '{job:032x}', '{id:032x}', {checkpoint}, {}, {})",
-            self.commits() + 1,
+            self.commits().max(self.attempt.commits_ahead()) + 1,
             now_ms()
         ))
     }
@@ -232,6 +246,9 @@ mod tests {
 
     #[test]
     fn the_form_in_snapshots_is_frozen() {
-        assert_eq!(decode_value::<Committed>(b"\x80\x01\x07").unwrap(), Committed { sink: 128, commits: 7 });
+        assert_eq!(
+            decode_value::<Committed>(b"\x01s\x80\x01\x07").unwrap(),
+            Committed { schema: "s".into(), sink: 128, commits: 7 }
+        );
     }
 }

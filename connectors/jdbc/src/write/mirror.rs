@@ -84,8 +84,8 @@ struct Shared {
     dialect: Arc<dyn Dialect>,
     url: Url,
     server: Arc<dyn Server>,
-    /// One for each writer. They are claimed once, or this attempt would take them back from its successor.
-    markers: OnceLock<Vec<Marker>>,
+    /// The table of the claim, and one for each writer. They are claimed once, or this attempt would take them back from its successor.
+    markers: OnceLock<(TableName, Vec<Marker>)>,
 }
 
 impl Shared {
@@ -114,17 +114,18 @@ impl Mirror for Database {
             let (place, mut markers) = (format!("the tables at {}", shared.url.place()), Vec::new());
             for writer in 0..attempt.writers {
                 let own = marker::Attempt::new(attempt.job, attempt.pipeline.wrapping_add(writer as u128));
+                let own = own.after(commits.get(writer).copied().unwrap_or(0));
                 let Some(marker) = Marker::claim(connection, &home, &place, own)? else { break };
-                marker.count_from(connection, commits.get(writer).copied().unwrap_or(0))?;
+                marker.begin_count(connection)?;
                 markers.push(marker);
             }
-            shared.markers.get_or_init(|| markers);
+            shared.markers.get_or_init(|| (any.clone(), markers));
         }
-        shared.markers.get().and_then(|all| all.first()).map_or(Ok(0), |marker| marker.get(connection))
+        shared.markers.get().and_then(|(_, all)| all.first()).map_or(Ok(0), |marker| marker.get(connection))
     }
 
-    fn commits(&self) -> Option<Vec<u64>> {
-        Some(self.0.markers.get()?.iter().map(Marker::commits).collect())
+    fn commits(&self) -> Option<(TableName, Vec<u64>)> {
+        self.0.markers.get().map(|(any, all)| (any.clone(), all.iter().map(Marker::commits).collect()))
     }
 
     fn has_lost(&self, attempt: Attempt, any: &TableName, commits: &[u64]) -> Result<bool> {
@@ -261,7 +262,7 @@ impl MirrorClient for Client {
 
     fn commit(&mut self, position: u64) -> Result<()> {
         if std::mem::take(&mut self.is_open) {
-            let marker = self.shared.markers.get().and_then(|all| all.get(self.writer));
+            let marker = self.shared.markers.get().and_then(|(_, all)| all.get(self.writer));
             marker
                 .iter()
                 .try_for_each(|marker| marker.set(&mut *self.connection, position.min(i64::MAX as u64)))?;

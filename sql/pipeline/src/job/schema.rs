@@ -10,8 +10,11 @@ use std::time::{Duration, Instant};
 use flott_connector_base::mirror::{Ddl, Described, Layout, TableName};
 use flott_connector_base::retry::{cancelled, transient};
 use flott_connector_base::write::fence::await_lease;
+use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::notices;
 use flott_schema::{Error, ErrorKind, Result};
+use flott_types::Column;
+use flott_types::connector::Lookup;
 
 use super::events::refusal;
 use super::state::{LinkState, Phase, State, TargetState};
@@ -40,6 +43,18 @@ struct Outlook {
     /// The comments that this pipeline may have given it, one for each source.
     marks: Vec<String>,
     renamed: Vec<(String, String)>,
+}
+
+fn end_at_a_row(rows: ChangeBatch) -> Result<()> {
+    if rows.is_empty() { Ok(()) } else { Err(cancelled()) }
+}
+
+/// Whether a scan with [`end_at_a_row`] has found one.
+fn has_begun(scanned: Result<()>) -> Result<bool> {
+    match scanned {
+        Err(error) if matches!(error.kind(), ErrorKind::Cancelled | ErrorKind::BadInput) => Ok(true),
+        scanned => scanned.map(|()| false),
+    }
 }
 
 impl Session<'_> {
@@ -190,6 +205,7 @@ impl Session<'_> {
                     && written.contains(&wanted.name)
                     && steps.ddl.iter().all(|ddl| !matches!(ddl, Ddl::Rename(..) | Ddl::Retype(..)))
                     && !self.has_rows(&steps.layout)?
+                    && self.any_has_rows(plan.links.iter().filter(|link| link.target == at))?
                 {
                     steps.reread = Some("its target is empty".into());
                 }
@@ -399,10 +415,19 @@ impl Session<'_> {
         }
         let columns = flott_connector_base::columns::picked(&layout.columns, &layout.key);
         let keys = Layout { name: layout.name.clone(), key: Vec::from_iter(0..columns.len()), columns };
-        match self.mirror.scan(&keys, &mut |_| Err(cancelled())) {
-            Err(error) if error.kind() == ErrorKind::Cancelled => Ok(true),
-            scanned => scanned.map(|()| false),
+        has_begun(self.mirror.scan(&keys, &mut end_at_a_row))
+    }
+
+    fn any_has_rows<'p>(&self, links: impl Iterator<Item = &'p plan::Link>) -> Result<bool> {
+        for source in links.map(|link| &link.source) {
+            let first = source.key.first().copied().unwrap_or(0);
+            let column =
+                source.columns.get(first).map(|own| Column::new(&own.field.name, own.field.ty.clone()));
+            if has_begun(self.inspector.query(&source.name, column.as_slice())?.load(&mut end_at_a_row))? {
+                return Ok(true);
+            }
         }
+        Ok(false)
     }
 
     /// `former` is the link's state with what has happened since, and `old` the link of this session.

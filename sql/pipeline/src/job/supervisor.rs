@@ -204,7 +204,6 @@ impl<'a> Session<'a> {
             // After a failover, the old position may never come.
             self.applier.floor =
                 self.mirror.claim(attempt, &any, &self.history.commits)?.min(self.inspector.end()?);
-            self.history.claimed = any;
         }
         self.publish()
     }
@@ -215,6 +214,10 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         let loss = "the sink lacks changes that the job has committed, as after the restore of a backup";
+        if self.mirror.commits().is_some() {
+            // Only the claim of a new attempt counts on from there.
+            return Err(Error::new(ErrorKind::Resources, loss).with_remedy("restart the job"));
+        }
         if !self.task.pipeline.copies_old_rows() {
             notices::say(&format!("{loss}; `flott resync` copies a table with all its rows"));
             return Ok(());
@@ -408,7 +411,7 @@ impl<'a> Session<'a> {
 
     pub fn hand_over(&mut self, state: State) -> Result<()> {
         if let Some(commits) = self.mirror.commits() {
-            self.history.commits = commits;
+            (self.history.claimed, self.history.commits) = commits;
         }
         let state = State { history: self.history.clone(), ..state };
         let head = Head { serial: self.state.head.serial + 1, progress: self.progress.clone() };

@@ -100,7 +100,12 @@ impl Core {
             None => {
                 let link = self.link.insert(Arc::default()).clone();
                 session::spawn(
-                    Plan::new(&self.ctx, self.members.writes.clone(), self.predecessor, self.committed),
+                    Plan::new(
+                        &self.ctx,
+                        self.members.writes.clone(),
+                        self.predecessor,
+                        self.committed.clone(),
+                    ),
                     link.clone(),
                 )?;
                 link

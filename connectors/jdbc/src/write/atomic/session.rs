@@ -34,7 +34,13 @@ impl Plan {
         predecessor: Option<u128>,
         committed: Committed,
     ) -> Self {
-        Plan { writes, attempt: Attempt::of(ctx), predecessor, committed, metrics: ctx.metrics.clone() }
+        Plan {
+            writes,
+            attempt: Attempt::of(ctx).after(committed.commits),
+            predecessor,
+            committed,
+            metrics: ctx.metrics.clone(),
+        }
     }
 }
 
@@ -60,10 +66,10 @@ fn run(plan: &Plan, link: &Link) -> Result<()> {
         let mut session = Session::open(&plan.writes)?;
         let (schema, table) = (&session.members[0].table.relation.schema, plan.writes[0].table.describe());
         await_lease(&link.stop)?;
-        plan.committed.check(&mut *session.connection, schema, &table)?;
+        plan.committed.check(&mut *session.connection, &table)?;
         let marker = Marker::claim(&mut *session.connection, schema, &table, plan.attempt)?;
         if let Some(marker) = &marker {
-            marker.count_from(&mut *session.connection, plan.committed.commits)?;
+            marker.begin_count(&mut *session.connection)?;
         }
         if let Some((marker, other)) = marker.as_ref().zip(plan.predecessor) {
             marker.wait_for(&mut *session.connection, other)?;
