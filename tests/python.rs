@@ -67,6 +67,12 @@ fn programs_of_pyflink() {
 }
 
 #[test]
+fn edits_that_would_misread_state_are_refused() {
+    let Some(mut command) = pytest("tests/test_upgrades.py") else { return };
+    run(&mut command).succeeded();
+}
+
+#[test]
 fn tables_and_formats_of_pyflink() {
     let Some(mut command) = pytest("tests/test_pyflink.py") else { return };
     run(&mut command).succeeded();

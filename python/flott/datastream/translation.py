@@ -308,11 +308,16 @@ class Translation:
     def finish(self, tables: Sequence[TableOfStream]) -> list[str]:
         """All definitions, once every other reader is known."""
         views = [(table.number, 1, [table.define(self)]) for table in tables]
+        twins: dict[str, list[str]] = {}
+        for stage in self.stages:
+            twins.setdefault(self.stem(stage.head), []).append(stage.head.fingerprint)
         for stage in self.stages:
             name, is_keyed = self.name(stage.head), stage.route == "key"
             sorts = self.is_batch and stage.head in self.timed and not stage.hides_keys
             chain = Chain(name, stage.link, stage.outputs, is_keyed, stage.table, self.is_batch, sorts, stage.waits, stage.hides_keys)
             chain.key_type = stage.head.inputs[0].key_type
+            if len(alike := twins[self.stem(stage.head)]) > 1:
+                chain.fingerprint, chain.twins = stage.head.fingerprint, alike
             clock = [f"{CLOCK} TIMESTAMP(3)"] * stage.has_clock
             result = f"ROW<{', '.join(['tag INT', 'k BYTES', f'{TIME} TIMESTAMP_LTZ(3)', 'v BYTES', *stage.columns, *clock])}>"
             first, *others = (" UNION ALL ".join(queries) for queries in stage.inputs if queries)

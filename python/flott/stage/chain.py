@@ -135,9 +135,15 @@ class Chain:
     waits: bool = False
     hides_keys: bool = False
     key_type: TypeInformation | None = None
+    # Of its head, and of all operators that only their order tells from it.
+    fingerprint: str = ""
+    twins: Sequence[str] = ()
 
     def start(self, channel: Channel, request: Request, result: Type, parameters: list[Type]) -> RunningChain:
-        return RunningChain(self, Task(channel, self.name, request.numbers, request.values(), self.is_batch), result, parameters)
+        task = Task(channel, self.name, request.numbers, request.values(), self.is_batch)
+        if self.fingerprint:
+            task.check_place(self.fingerprint, self.twins)
+        return RunningChain(self, task, result, parameters)
 
 
 def write_bytes(values: list[bytes], writer: Writer) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+from collections.abc import Collection
 from typing import Any
 
 from flott_host.pyflink import Metrics, Refusal
@@ -16,6 +17,7 @@ from .pickles import checked, copied, key_of
 from .store import KEY_FORM, Store
 from .timers import Timers, now_ms
 
+OWNER = "$owner"
 PLAIN: dict[str, type[state.State]] = {"list": state.ListState, "map": state.MapState}
 EXPIRING: dict[str, Any] = {"list": state.ExpiringList, "map": state.ExpiringMap}
 
@@ -29,7 +31,7 @@ class Task:
         self.time: int | None = None
         self.time_domain = TimeDomain.EVENT_TIME
         self.as_declared: Convert | None = None
-        # Snapshots hold both: the kind of each keyed state, and the entries of each broadcast state.
+        # Snapshots hold both: the kind of each keyed state and of what owns it, and the entries of each broadcast state.
         self.kinds: dict[str, str]
         self.broadcast: dict[str, dict[Any, Any]]
         self.kinds, self.broadcast = pickle.loads(restored[0]) if restored else ({}, {})
@@ -41,6 +43,15 @@ class Task:
 
     def unkeyed(self) -> bytes | None:
         return checked((self.kinds, self.broadcast), "broadcast state") if self.kinds or self.broadcast else None
+
+    def check_place(self, own: str, twins: Collection[str]) -> None:
+        """Twins get their state by their order. Their fingerprints show whether that has changed."""
+        before, self.kinds[OWNER] = self.kinds.get(OWNER, own), own
+        if before != own and before in twins:
+            raise Refusal(
+                "this operator has changed places with another of its kind, and would get that one's state; "
+                f"restore their order, or give each the uid of its former place, such as '{self.name.partition(':')[2]}'"
+            )
 
     def state(self, descriptor: StateDescriptor, namespace: bytes | None = None) -> Any:
         name, ttl = descriptor.name, descriptor.ttl

@@ -12,7 +12,16 @@ from flott_host.pyflink import Metrics, Refusal
 from ..datastream.common import OutputTag, Refusing, TimeDomain
 from ..datastream.descriptors import StateDescriptor
 from ..datastream.triggers import EventTimeTrigger, Trigger, TriggerResult
-from ..datastream.windows import SessionWindows, SlidingWindows, TimeWindow, Window, WindowAssigner, window_of
+from ..datastream.windows import (
+    CountSlidingWindowAssigner,
+    GlobalWindows,
+    SessionWindows,
+    SlidingWindows,
+    TimeWindow,
+    Window,
+    WindowAssigner,
+    window_of,
+)
 from .channel import EVENT_TIMER, PROCESSING_TIMER
 from .context import KeyedStateStore, RuntimeContext
 from .operators import Emit, Operator, Ports
@@ -36,7 +45,17 @@ class Windows(Operator):
     function: Any
     has_key: bool
 
+    def kind(self) -> str:
+        """Snapshots hold it. Windows of another kind would never fire, or misread their contents."""
+        assigner, contents = self.assigner, "their rows" if self.aggregate is None else "an aggregate"
+        if isinstance(assigner, CountSlidingWindowAssigner):
+            return f"windows of {assigner.size} rows every {assigner.slide} that keep {contents}"
+        form = "sessions" if isinstance(assigner, SessionWindows) else "global windows" if type(assigner) is GlobalWindows else "windows"
+        return f"{form} by {'event' if assigner.is_event_time() else 'processing'} time that keep {contents}"
+
     def open(self, ports: Ports) -> Sequence[Emit]:
+        if (before := ports.task.kinds.setdefault(CONTENTS, self.kind())) != self.kind():
+            raise Refusal(f"the snapshot has {before}, and the job has {self.kind()}; undo that edit, or give the operator another uid")
         ports.open(self.aggregate)
         ports.open(self.function)
         windowing = Windowing(self, ports)
