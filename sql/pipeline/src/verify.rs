@@ -190,6 +190,14 @@ pub fn verify(
     for one in plan.skipped.iter().filter(|_| tables.is_empty()) {
         is_equal &= !one.is_obstacle;
         say(format!("{}: not copied: {}", one.name, one.why));
+        for name in one.targets(pipeline, &*mirror) {
+            if plan.targets.iter().all(|wanted| wanted.name != name) && client.describe(&name)?.is_some() {
+                is_equal = false;
+                say(format!(
+                    "{name}: not compared, and may be stale; drop it, or add its source to 'tables.exclude'"
+                ));
+            }
+        }
     }
     for (at, wanted) in plan.targets.iter().enumerate() {
         let links = Vec::from_iter(plan.links.iter().filter(|link| link.target == at));

@@ -181,6 +181,35 @@ fn a_shard_that_returns_leaves_no_stale_row() {
 }
 
 #[test]
+fn verify_fails_for_a_target_whose_source_has_lost_its_key() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run(&format!("{ROWS}; CREATE TABLE keyless (id INT)"));
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.await_equal("t");
+    pipeline.flott(&["verify", "p.yaml"]).succeeded();
+    source.run("ALTER TABLE t DROP PRIMARY KEY; DELETE FROM t WHERE id = 1");
+    let ended = pipeline.flott(&["verify", "p.yaml"]);
+    assert!(ended.code == Some(1) && ended.stdout.contains("may be stale"), "{ended:?}");
+}
+
+#[test]
+fn a_target_that_is_routed_from_another_table_loses_the_rows_of_the_first() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run(&format!("{ROWS}; CREATE TABLE u LIKE t; INSERT INTO u VALUES (3, 0), (4, 4)"));
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.edit(&format!("tables: {}.\\.*", source.name), &format!("tables: {}.t", source.name));
+    pipeline.edit("(\\.*)", "t");
+    pipeline.edit("$1", "copy");
+    pipeline.start();
+    pipeline.await_rows("copy", "id", &[1, 2, 3]);
+    pipeline.await_checkpoint();
+    (0..2).for_each(|_| pipeline.edit(&format!("{}.t\n", source.name), &format!("{}.u\n", source.name)));
+    pipeline.start();
+    pipeline.await_rows("copy", "id, n", &["3|0", "4|4"]);
+}
+
+#[test]
 fn a_cascade_and_a_default_that_the_log_lacks_reach_the_target() {
     let Some((source, target)) = pair(Product::Mariadb) else { return };
     source.run(&format!("{ROWS}; CREATE TABLE c (id INT PRIMARY KEY); INSERT INTO c VALUES (1), (2)"));

@@ -179,6 +179,28 @@ fn evolve_creates_the_target_of_another_key_anew() {
 }
 
 #[test]
+fn evolve_follows_a_key_that_is_replaced_in_steps() {
+    let Some(mut pipeline) = started(&behavior("evolve")) else { return };
+    pipeline.source.run("ALTER TABLE t DROP CONSTRAINT t_pkey");
+    pipeline.wait_for("is no longer copied");
+    pipeline.source.run("INSERT INTO t VALUES (1, 5, 6); ALTER TABLE t ADD PRIMARY KEY (id, a)");
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn evolve_follows_a_key_whose_old_values_do_not_fit_its_new_type() {
+    let Some(mut pipeline) = started(&behavior("evolve")) else { return };
+    pipeline.source.run(
+        "ALTER TABLE u ALTER id TYPE uuid USING gen_random_uuid();
+         BEGIN; ALTER TABLE v ADD next uuid DEFAULT gen_random_uuid(); ALTER TABLE v DROP id;
+         ALTER TABLE v RENAME next TO id; ALTER TABLE v ADD PRIMARY KEY (id); COMMIT;
+         BEGIN; ALTER TABLE t DROP CONSTRAINT t_pkey; ALTER TABLE t RENAME id TO old; ALTER TABLE t RENAME a TO id;
+         ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO t VALUES (1, 5, 6); COMMIT",
+    );
+    ["t", "u", "v"].into_iter().for_each(|table| pipeline.await_equal(table));
+}
+
+#[test]
 fn try_evolve_goes_on_where_the_target_refuses() {
     let Some(mut pipeline) = started(&behavior("try_evolve")) else { return };
     pipeline

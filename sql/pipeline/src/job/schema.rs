@@ -179,17 +179,22 @@ impl Session<'_> {
                 let own = plan.links.iter().zip(&drifts).filter(|(link, _)| link.target == at);
                 let marks = Vec::from_iter(own.clone().map(|(link, _)| pipeline.mark(&link.source.name)));
                 let state = known.get(&wanted.name).copied();
-                let may_drop = pipeline.policy.allows(Change::DropTable)
-                    && !pipeline.shares_targets
-                    && state.is_some_and(|state| !state.keeps_rows);
+                let found = self.applier.client()?.describe(&wanted.name)?;
                 let needs_rebuild = |drift: &Drift| drift.needs_rebuild || !can_retype(&*self.mirror, drift);
-                let is_rebuilt = may_drop
+                let is_unfit = match state {
+                    Some(state) => {
+                        !state.keeps_rows
+                            && own.clone().any(|(_, drift)| drift.as_ref().is_some_and(needs_rebuild))
+                    }
+                    None => found.as_ref().is_some_and(|found| self.returns_with_other_key(wanted, found)),
+                };
+                let is_rebuilt = is_unfit
                     && marks.len() == 1
-                    && own.clone().any(|(_, drift)| drift.as_ref().is_some_and(needs_rebuild));
+                    && pipeline.policy.allows(Change::DropTable)
+                    && !pipeline.shares_targets;
                 let renamed = Vec::from_iter(
                     own.flat_map(|(_, drift)| drift.iter().flat_map(|drift| drift.renamed.clone())),
                 );
-                let found = self.applier.client()?.describe(&wanted.name)?;
                 let mut comment = found.as_ref().map(|found| found.comment.clone());
                 let mut steps = if is_rebuilt && comment.take().is_some() {
                     let mut steps = self.steps(&pipeline.policy, wanted, None, &[], &marks[0], None)?;
@@ -258,7 +263,30 @@ impl Session<'_> {
         };
         self.history.former_links.extend(left_links.into_iter().filter(is_left));
         self.mend_returned();
+        self.mend_rerouted(&plan, &before, &dropped);
         dropped.iter().try_for_each(|state| self.drop_link(state))
+    }
+
+    /// A table is not copied while it has no key, so no drift tells that it has got another.
+    fn returns_with_other_key(&self, wanted: &Wanted, found: &Described) -> bool {
+        let (mirror, policy) = (&*self.mirror, &self.task.pipeline.policy);
+        self.former_targets.contains(&(wanted.name.clone(), false))
+            && !Evolution { mirror, policy, wanted, known: None, renamed: &[], mark: "" }.has_key(found)
+    }
+
+    /// A target whose sources were all replaced by an edit of the routes would mix the rows of both.
+    fn mend_rerouted(&mut self, plan: &Plan, before: &State, dropped: &[&LinkState]) {
+        let mut kept = BTreeSet::from_iter(self.tables.links.iter().map(|link| link_name(&link.state)));
+        kept.extend(dropped.iter().map(|state| link_name(state)));
+        let mut rerouted = BTreeSet::from_iter(before.links.iter().map(|state| &state.target));
+        for state in before.links.iter().filter(|state| kept.contains(&link_name(state))) {
+            rerouted.remove(&state.target);
+        }
+        for (at, link) in plan.links.iter().enumerate() {
+            if !link.is_shard && rerouted.contains(&plan.targets[link.target].name) {
+                self.tables.reread(at, true);
+            }
+        }
     }
 
     /// A shard that was not copied for a while may have lost rows. A sweep would also remove those of shards that are still away.

@@ -216,6 +216,11 @@ impl Evolution<'_> {
         }
     }
 
+    /// Whether the target can be written by the key as it is.
+    pub fn has_key(&self, found: &Described) -> bool {
+        self.check_key(found, self.known).and(self.check_ids(found)).is_ok()
+    }
+
     fn check_key(&self, found: &Described, known: Option<&Known>) -> Result<()> {
         let wanted = &self.wanted.key;
         let fits = |key: &Vec<String>| match key.len() {

@@ -24,6 +24,8 @@ pub struct Link {
     pub rows: u64,
     pub target: usize,
     pub shape: Shape,
+    /// Whether its route merges tables.
+    pub is_shard: bool,
 }
 
 /// What a target is to hold.
@@ -66,6 +68,22 @@ fn is_of_migration_tool(table: &str) -> bool {
             .iter()
             .any(|end| table.ends_with(end))
         || ["lhmn_", "lhma_", "__osc_", "_vt_"].iter().any(|start| table.starts_with(start))
+}
+
+/// The names that the routes give a table. Each has whether its route merges tables, if it has one.
+fn routed(pipeline: &Pipeline, source: &TableName) -> Vec<(TableName, Option<bool>)> {
+    let all = pipeline.routes.iter().filter_map(|route| Some((route.target(source)?, Some(route.merges))));
+    let mut routed = Vec::from_iter(all.take(if pipeline.takes_first_route { 1 } else { usize::MAX }));
+    routed.extend(routed.is_empty().then(|| (source.clone(), None)));
+    routed
+}
+
+impl Skipped {
+    /// Those that it would have.
+    pub fn targets(&self, pipeline: &Pipeline, mirror: &dyn Mirror) -> Vec<TableName> {
+        let named = |(name, merges): (_, Option<bool>)| Some(mirror.name(&name, merges.is_some()).ok()?.0);
+        routed(pipeline, &self.name).into_iter().filter_map(named).collect()
+    }
 }
 
 impl Plan {
@@ -113,14 +131,8 @@ impl Plan {
                 Error::configuration(each.join("; ")).with_remedy("or add the table to 'tables.exclude'")
             );
         }
-        let routed = pipeline
-            .routes
-            .iter()
-            .filter_map(|route| Some((route.target(&source.name)?, Some(route.merges))));
-        let mut routed = Vec::from_iter(routed.take(if pipeline.takes_first_route { 1 } else { usize::MAX }));
-        routed.extend(routed.is_empty().then(|| (source.name.clone(), None)));
-        let mut ways = Vec::<(Wanted, Shape, String, bool)>::new();
-        for (name, merges) in routed {
+        let mut ways = Vec::<(Wanted, Shape, String, bool, bool)>::new();
+        for (name, merges) in routed(pipeline, &source.name) {
             let (name, identity) = mirror.name(&name, merges.is_some())?;
             let is_same_server = pipeline.sink.place.as_ref().is_some_and(|place| {
                 let own = pipeline.upstream.place();
@@ -138,10 +150,10 @@ impl Plan {
                 merges.is_some() && (merges == Some(true) || transform.is_some_and(|one| one.key.is_some()));
             self.check_collision(&wanted, &identity, takes_others)?;
             if ways.iter().all(|way| way.2 != identity) {
-                ways.push((wanted, shape, identity, takes_others));
+                ways.push((wanted, shape, identity, takes_others, merges == Some(true)));
             }
         }
-        for (wanted, shape, identity, takes_others) in ways {
+        for (wanted, shape, identity, takes_others, is_shard) in ways {
             let target = match self.taken.entry(identity) {
                 Entry::Vacant(entry) => {
                     self.targets.push(wanted);
@@ -152,7 +164,7 @@ impl Plan {
                     entry.get().0
                 }
             };
-            self.links.push(Link { source: source.clone(), rows, target, shape });
+            self.links.push(Link { source: source.clone(), rows, target, shape, is_shard });
         }
         Ok(None)
     }
