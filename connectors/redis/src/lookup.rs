@@ -181,7 +181,7 @@ fn column(codec: &mut Codec, bytes: &[u8], at: usize, rows: &mut Rows) -> Result
 
 impl KeyLookup for RedisLookup {
     fn connect(&self) -> Result<Box<dyn LookupClient>> {
-        let client = Client::connect(self.server.clone(), 0)?;
+        let client = Client::connect(self.server.clone(), None)?;
         Ok(Box::new(Fetcher {
             pipeline: Pipeline::new(client.is_cluster()),
             client,

@@ -66,3 +66,21 @@ fn a_refused_row_fails_the_job_or_is_set_aside() {
     Script::start(&insert(&redis, "'command' = 'set'", "('large', REPEAT('x', 1100000))"))
         .wait_for("proto-max-bulk-len");
 }
+
+#[test]
+fn a_restart_that_may_have_lost_rows_is_reported() {
+    let Some(redis) = redis::start("") else { return };
+    let numbers = "CREATE TABLE n (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '20');";
+    let sink = table(&redis, "t (k STRING, v STRING)", "'command' = 'set'");
+    let mut script =
+        Script::start(&format!("{numbers} {sink} INSERT INTO t SELECT 'k', CAST(n AS STRING) FROM n"));
+    redis.wait_for("EXISTS k", "1");
+    redis.kill();
+    redis.start();
+    redis.run("DEL k");
+    redis.wait_for("EXISTS k", "1");
+    assert!(!script.stderr().contains("has restarted"), "{}", script.stderr());
+    redis.kill();
+    redis.start_with("--appendonly no");
+    script.wait_for("has restarted without an append-only file");
+}

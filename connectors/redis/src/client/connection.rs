@@ -103,7 +103,7 @@ pub fn ask(connection: &mut Connection, address: &Address, command: &Cmd) -> Res
     }
 }
 
-fn exchange(connection: &mut Connection, command: &Cmd) -> RedisResult<Value> {
+pub fn exchange(connection: &mut Connection, command: &Cmd) -> RedisResult<Value> {
     connection.send_packed_command(&command.get_packed_command())?;
     connection.recv_response()
 }

@@ -6,11 +6,12 @@ mod connection;
 mod errors;
 mod failover;
 mod pipeline;
+mod restarts;
 mod router;
 mod server;
 mod topology;
 
 pub use errors::{refused, unexpected};
 pub use pipeline::Pipeline;
-pub use router::Client;
+pub use router::{Client, Writer};
 pub use server::{MODES, Server};

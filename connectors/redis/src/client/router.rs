@@ -11,6 +11,7 @@ use super::connection::{Connection, ask, open, open_alone};
 use super::errors::{lost, refused};
 use super::failover::Sentinels;
 use super::pipeline::Pipeline;
+use super::restarts;
 use super::server::{Address, Mode, Server};
 use super::topology::{completed, masters};
 
@@ -21,13 +22,18 @@ const SMALL_BYTES: usize = 1 << 20;
 /// Moves on with each search for the masters, so that one node with a stale view cannot mislead for long.
 static SEARCHES: AtomicUsize = AtomicUsize::new(0);
 
+/// What a sink asks of its connections.
+pub struct Writer {
+    /// How many replicas must confirm each pipeline.
+    pub replicas: u32,
+    /// Each node drops the other connections that have it.
+    pub name: Option<String>,
+}
+
 /// Connections to the masters. After a failure it finds them again, and connects again.
 pub struct Client {
     server: Arc<Server>,
-    /// How many replicas must confirm each pipeline.
-    replicas: u32,
-    /// Of a writer that takes the place of earlier connections.
-    name: Option<String>,
+    writer: Option<Writer>,
     nodes: Vec<Node>,
     /// For each slot, a position in `nodes`.
     owners: Vec<u32>,
@@ -58,16 +64,10 @@ struct Step {
 
 impl Client {
     /// Also logs in, so that a wrong password shows before the first row.
-    pub fn connect(server: Arc<Server>, replicas: u32) -> Result<Self> {
-        Client::connect_as(server, replicas, None)
-    }
-
-    /// With a name, each node drops the other connections that have it.
-    pub fn connect_as(server: Arc<Server>, replicas: u32, name: Option<String>) -> Result<Self> {
+    pub fn connect(server: Arc<Server>, writer: Option<Writer>) -> Result<Self> {
         let mut client = Client {
             server,
-            replicas,
-            name,
+            writer,
             nodes: Vec::new(),
             owners: Vec::new(),
             is_stale: true,
@@ -76,7 +76,7 @@ impl Client {
         };
         client.find_masters()?;
         if !client.is_cluster() {
-            client.nodes[0].connect(&client.server, replicas, client.name.as_deref())?;
+            client.nodes[0].connect(&client.server, client.writer.as_ref())?;
         }
         Ok(client)
     }
@@ -157,7 +157,7 @@ impl Client {
         for (at, node) in self.nodes.iter_mut().enumerate().filter(|(_, node)| !node.unsent.is_empty()) {
             // A new connection would answer for what the failed one was sent.
             if node.failure.is_none() {
-                node.failure = node.connect(&self.server, self.replicas, self.name.as_deref()).err();
+                node.failure = node.connect(&self.server, self.writer.as_ref()).err();
             }
             if let Some(Err(error)) =
                 node.connection.as_mut().map(|open| open.send_packed_command(&node.unsent))
@@ -194,9 +194,9 @@ impl Client {
         }
         for (at, node) in self.nodes.iter_mut().enumerate() {
             let mut own = steps.iter().filter(|step| step.node == at).peekable();
-            if self.replicas > 0
+            if let Some(Writer { replicas: replicas @ 1.., .. }) = self.writer
                 && own.peek().is_some()
-                && let Err(error) = node.wait_for_replicas(self.replicas, &self.server)
+                && let Err(error) = node.wait_for_replicas(replicas, &self.server)
             {
                 for step in own {
                     answers[step.request] =
@@ -257,16 +257,23 @@ impl Client {
 }
 
 impl Node {
-    fn connect(&mut self, server: &Server, replicas: u32, name: Option<&str>) -> Result<()> {
-        if self.connection.is_none() {
-            self.connection = Some(match name {
-                Some(name) => open_alone(server, &self.address, name)?,
-                None => open(server, &self.address)?,
-            });
-            // Otherwise each retry would write the same rows again while the replicas are away.
-            if replicas > 0 {
-                self.wait_for_replicas(replicas, server).inspect_err(|_| self.connection = None)?;
-            }
+    fn connect(&mut self, server: &Server, writer: Option<&Writer>) -> Result<()> {
+        if self.connection.is_some() {
+            return Ok(());
+        }
+        let open = || match writer.and_then(|writer| writer.name.as_deref()) {
+            Some(name) => open_alone(server, &self.address, name),
+            None => open(server, &self.address),
+        };
+        let mut connection = open()?;
+        // Proxies may hang up on `INFO`.
+        if writer.is_some() && restarts::check(&mut connection, &self.address).is_err() {
+            connection = open()?;
+        }
+        self.connection = Some(connection);
+        // Otherwise each retry would write the same rows again while the replicas are away.
+        if let Some(&Writer { replicas: replicas @ 1.., .. }) = writer {
+            self.wait_for_replicas(replicas, server).inspect_err(|_| self.connection = None)?;
         }
         Ok(())
     }

@@ -39,7 +39,7 @@ fn first_splits(scan: &StreamScan, streams: &[String]) -> Result<Vec<Split>> {
     if streams.is_empty() {
         return Ok(Vec::new());
     }
-    let mut client = Client::connect(scan.server.clone(), 0)?;
+    let mut client = Client::connect(scan.server.clone(), None)?;
     let split = |stream: &String| {
         let extent = extent(&mut client, stream)?;
         let mut position =

@@ -45,7 +45,7 @@ impl Fetcher {
 
     pub fn run(mut self, feeder: &Feeder<Item>) -> Result<()> {
         let (retry, stop) = (Retry::default(), feeder.stop());
-        let mut client = retry.run(stop, || Client::connect(self.scan.server.clone(), 0))?;
+        let mut client = retry.run(stop, || Client::connect(self.scan.server.clone(), None))?;
         let (mut backoff, mut is_at_end) = (Backoff::new(retry), false);
         while self.cursor.end.is_none_or(|end| !is_at_end && self.cursor.position.after < end) {
             stop.check()?;

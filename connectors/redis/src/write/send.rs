@@ -13,7 +13,7 @@ use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::encode::{Encoder, Encoding, Fields};
-use crate::client::{Client, Pipeline, Server};
+use crate::client::{Client, Pipeline, Server, Writer};
 
 /// The server gets so many rows at a time while the others are encoded.
 const ROWS_AHEAD: usize = 512;
@@ -40,7 +40,8 @@ impl Destination for Target {
     }
 
     fn connect(&self) -> Result<Box<dyn WriteClient>> {
-        let client = Client::connect_as(self.server.clone(), self.replicas, self.name.clone())?;
+        let writer = Writer { replicas: self.replicas, name: self.name.clone() };
+        let client = Client::connect(self.server.clone(), Some(writer))?;
         let (mut encoder, fields) = (Encoder::new(self.encoding.clone()), self.fields.clone());
         fields.iter().for_each(|fields| std::mem::swap(&mut encoder.fields, &mut lock(fields)));
         Ok(Box::new(Sender { pipeline: Pipeline::new(client.is_cluster()), client, encoder, fields }))
