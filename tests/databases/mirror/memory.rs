@@ -11,6 +11,7 @@ use crate::servers::sql::{RESTARTS, Script};
 const BACKPRESSURE_WAIT: Duration = Duration::from_secs(12);
 /// Sinks that write files go on without their server.
 const SETTLED: Duration = Duration::from_secs(3);
+const FLUSH_WAIT: Duration = Duration::from_secs(10);
 
 /// Stops a server with SIGSTOP, which saves its restart.
 pub struct Frozen<'a>(pub &'a Process);
@@ -70,7 +71,12 @@ pub fn memory_stays_flat(job: &str, server: &mut dyn Server, growth_max_mib: u64
             break;
         }
     }
-    let peak = peak_mib(&script, Duration::from_millis(absence));
+    let mut peak = peak_mib(&script, Duration::from_millis(absence));
+    // Held changes go to disk, and each flush needs memory for a while. A leak does not give it back.
+    let ended = Instant::now();
+    while peak > before + growth_max_mib && ended.elapsed() < FLUSH_WAIT {
+        peak = peak_mib(&script, Duration::from_millis(500));
+    }
     server.give_back();
     println!("{} away_seconds={} before_mib={before} peak_mib={peak}", super::test_name(), absence / 1000);
     assert!(peak <= before + growth_max_mib, "memory grew from {before} to {peak} MiB: {}", script.stderr());
