@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from flott.datastream.fingerprints import fingerprint
 from flott.gateway import executable
 
 START = """
@@ -68,7 +69,8 @@ def test_windows_of_another_kind_are_refused(tmp_path):
 @pytest.mark.parametrize(
     "call, first, swapped, edited",
     [
-        ("process(Total(own))", "1, 2", "2, 1", "1, 3"),
+        ("process(Total(own))", "1, 2", "2, 1", "2, 3"),
+        ("filter(lambda n: str(n % 3) in own).key_by(lambda n: 0).process(Total(1))", "{'0'}, {'1'}", "{'1'}, {'0'}", "{'0'}, {'2'}"),
         ("reduce(lambda total, n: total + n * own)", "1, 2", "2, 1", "3, 2"),
         ("reduce(own)", "min, lambda a, b: a + b", "lambda a, b: a + b, min", "min, lambda a, b: a - b"),
     ],
@@ -83,5 +85,19 @@ def test_operators_without_a_uid_do_not_trade_their_state(tmp_path, call, first,
 def test_the_uid_that_a_refusal_names_keeps_the_state(tmp_path):
     body = "for own, uid in {}:\n    totals = keyed.process(Total(own))\n    (totals.uid(uid) if uid else totals).print().uid(str(own))"
     assert run(tmp_path, body.format([(1, None), (2, None)])) is None
-    stem = re.search(r"such as '(.*?)-\dof2'", run(tmp_path, body.format([(2, None), (1, None)])))[1]
+    stem = re.search(r"the uid '(.*?)-1of2'", run(tmp_path, body.format([(2, None), (1, None)])))[1]
     assert run(tmp_path, body.format([(2, f"{stem}-2of2"), (1, f"{stem}-1of2")])) is None
+
+
+def test_a_fingerprint_sees_slots_and_evaluates_no_proxy():
+    class Rule:
+        __slots__ = ("pattern",)
+
+        def __init__(self, pattern):
+            self.pattern = re.compile(pattern)
+
+    class Lazy:
+        def __getattribute__(self, name):
+            pytest.fail(f"{name} was read")
+
+    assert fingerprint(Lazy(), Rule("a")) == fingerprint(Lazy(), Rule("a")) != fingerprint(Lazy(), Rule("b"))

@@ -2,24 +2,17 @@
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
-from decimal import Decimal
-from functools import partial
-from itertools import count, islice
-from types import BuiltinFunctionType, CellType, CodeType, FunctionType, MethodType, ModuleType
+from itertools import count
 from typing import Any, NamedTuple
 
 from .common import WatermarkStrategy
+from .fingerprints import fingerprint
 from .typeinfo import TypeInformation
 
 # Orders what is created.
 numbers = count()
-# How much of an operator its fingerprint covers.
-TRAITS_MAX, DEPTH_MAX = 2000, 6
 
 
 class Edge(NamedTuple):
@@ -69,46 +62,11 @@ class Node:
     # In a test: the tags of this node's markers that reach a watermark.
     markers_in_use: set[str | None] = field(default_factory=set)
     number: int = field(default_factory=numbers.__next__)
-    # Of an operator with state, as it was when the job got it.
+    # Of its function and keys, as they were when the job got them.
     fingerprint: str = ""
 
     def __post_init__(self) -> None:
-        if any(edge.route in ("key", "to_all") for edge in self.inputs):
-            self.fingerprint = hashlib.sha256(ascii(list(islice(traits(self.work), TRAITS_MAX))).encode()).hexdigest()[:16]
-
-
-def traits(part: Any, depth: int = 0) -> Iterator[object]:
-    """The code and the plain values that a function is made of, without its place in the file."""
-    inner: Iterable[object] = ()
-    if type(part) in (str, bytes):
-        yield part[:TRAITS_MAX]
-    elif type(part) is int:
-        yield hex(part)
-    elif type(part) in (float, bool, Decimal, timedelta):
-        yield part
-    elif isinstance(part, (type, BuiltinFunctionType, ModuleType)):
-        yield part.__name__
-    elif isinstance(part, FunctionType):
-        inner = [part.__code__, part.__defaults__, part.__closure__, *map(part.__globals__.get, part.__code__.co_names)]
-    elif isinstance(part, CodeType):
-        inner = [part.co_code, part.co_names, part.co_consts]
-    elif isinstance(part, CellType):
-        with suppress(ValueError):
-            inner = [part.cell_contents]
-    elif isinstance(part, MethodType):
-        inner = [part.__func__, part.__self__]
-    elif isinstance(part, partial):
-        inner = [part.func, part.args, part.keywords]
-    elif type(part) in (list, tuple, dict):
-        inner = part.items() if type(part) is dict else part
-    else:
-        yield type(part).__name__
-        with suppress(AttributeError):
-            inner = object.__getattribute__(part, "__dict__").values()
-    # Each part counts towards the limit, also one that has no traits.
-    yield depth
-    for one in inner if depth < DEPTH_MAX else ():
-        yield from traits(one, depth + 1)
+        self.fingerprint = fingerprint(self.work, *(edge.key for edge in self.inputs))
 
 
 def upstream(nodes: Sequence[Node]) -> Iterator[Node]:
@@ -119,3 +77,9 @@ def upstream(nodes: Sequence[Node]) -> Iterator[Node]:
         found |= new
         waiting += new
     return iter(sorted(found, key=lambda node: node.number))
+
+
+def told_apart(twins: Sequence[Node]) -> list[str]:
+    """Their fingerprints. Those of what they read count only if needed, since a source's may differ in each run."""
+    own = [node.fingerprint for node in twins]
+    return own if len(set(own)) == len(own) else [fingerprint(*(one.fingerprint for one in upstream([node]))) for node in twins]

@@ -17,7 +17,7 @@ from ..stage.windowing import Windows
 from ..text import identifier, literal, with_clause
 from .common import Unsupported, WatermarkStrategy
 from .endpoints import Columns, Sink, Source, TableSink, TableSource
-from .graph import Edge, Node, Query, upstream
+from .graph import Edge, Node, Query, told_apart, upstream
 from .typeinfo import PICKLED
 
 TIME, CLOCK = "`$time`", "`$clock`"
@@ -308,16 +308,16 @@ class Translation:
     def finish(self, tables: Sequence[TableOfStream]) -> list[str]:
         """All definitions, once every other reader is known."""
         views = [(table.number, 1, [table.define(self)]) for table in tables]
-        twins: dict[str, list[str]] = {}
+        twins: dict[str, list[Node]] = {}
         for stage in self.stages:
-            twins.setdefault(self.stem(stage.head), []).append(stage.head.fingerprint)
+            if any(edge.route in ("key", "to_all") for edge in stage.head.inputs):
+                twins.setdefault(self.stem(stage.head), []).append(stage.head)
+        orders = {stem: told_apart(heads) for stem, heads in twins.items() if len(heads) > 1}
         for stage in self.stages:
             name, is_keyed = self.name(stage.head), stage.route == "key"
             sorts = self.is_batch and stage.head in self.timed and not stage.hides_keys
             chain = Chain(name, stage.link, stage.outputs, is_keyed, stage.table, self.is_batch, sorts, stage.waits, stage.hides_keys)
-            chain.key_type = stage.head.inputs[0].key_type
-            if len(alike := twins[self.stem(stage.head)]) > 1:
-                chain.fingerprint, chain.twins = stage.head.fingerprint, alike
+            chain.key_type, chain.twins = stage.head.inputs[0].key_type, orders.get(self.stem(stage.head), ())
             clock = [f"{CLOCK} TIMESTAMP(3)"] * stage.has_clock
             result = f"ROW<{', '.join(['tag INT', 'k BYTES', f'{TIME} TIMESTAMP_LTZ(3)', 'v BYTES', *stage.columns, *clock])}>"
             first, *others = (" UNION ALL ".join(queries) for queries in stage.inputs if queries)

@@ -135,14 +135,13 @@ class Chain:
     waits: bool = False
     hides_keys: bool = False
     key_type: TypeInformation | None = None
-    # Of its head, and of all operators that only their order tells from it.
-    fingerprint: str = ""
+    # The fingerprints of its head and of all operators that only their order tells from it.
     twins: Sequence[str] = ()
 
     def start(self, channel: Channel, request: Request, result: Type, parameters: list[Type]) -> RunningChain:
         task = Task(channel, self.name, request.numbers, request.values(), self.is_batch)
-        if self.fingerprint:
-            task.check_place(self.fingerprint, self.twins)
+        if self.twins:
+            task.check_order(self.twins)
         return RunningChain(self, task, result, parameters)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pickle
-from collections.abc import Collection
+from collections.abc import Sequence
 from typing import Any
 
 from flott_host.pyflink import Metrics, Refusal
@@ -17,7 +17,7 @@ from .pickles import checked, copied, key_of
 from .store import KEY_FORM, Store
 from .timers import Timers, now_ms
 
-OWNER = "$owner"
+TWINS = "$twins"
 PLAIN: dict[str, type[state.State]] = {"list": state.ListState, "map": state.MapState}
 EXPIRING: dict[str, Any] = {"list": state.ExpiringList, "map": state.ExpiringMap}
 
@@ -31,7 +31,7 @@ class Task:
         self.time: int | None = None
         self.time_domain = TimeDomain.EVENT_TIME
         self.as_declared: Convert | None = None
-        # Snapshots hold both: the kind of each keyed state and of what owns it, and the entries of each broadcast state.
+        # Snapshots hold the kind of each keyed state, the order of twins, and the entries of each broadcast state.
         self.kinds: dict[str, str]
         self.broadcast: dict[str, dict[Any, Any]]
         self.kinds, self.broadcast = pickle.loads(restored[0]) if restored else ({}, {})
@@ -44,14 +44,16 @@ class Task:
     def unkeyed(self) -> bytes | None:
         return checked((self.kinds, self.broadcast), "broadcast state") if self.kinds or self.broadcast else None
 
-    def check_place(self, own: str, twins: Collection[str]) -> None:
+    def check_order(self, twins: Sequence[str]) -> None:
         """Twins get their state by their order. Their fingerprints show whether that has changed."""
-        before, self.kinds[OWNER] = self.kinds.get(OWNER, own), own
-        if before != own and before in twins:
+        before = self.kinds.get(TWINS, "").split()
+        if before != list(twins) and sorted(before) == sorted(twins):
+            stem = self.name.partition(":")[2].rpartition("-")[0]
             raise Refusal(
-                "this operator has changed places with another of its kind, and would get that one's state; "
-                f"restore their order, or give each the uid of its former place, such as '{self.name.partition(':')[2]}'"
+                "operators of this kind have changed places, and would get each other's state; restore their order, "
+                f"or give the former first one the uid '{stem}-1of{len(twins)}', the second '{stem}-2of{len(twins)}', and so on"
             )
+        self.kinds[TWINS] = " ".join(twins)
 
     def state(self, descriptor: StateDescriptor, namespace: bytes | None = None) -> Any:
         name, ttl = descriptor.name, descriptor.ttl

@@ -55,7 +55,10 @@ class Windows(Operator):
 
     def open(self, ports: Ports) -> Sequence[Emit]:
         if (before := ports.task.kinds.setdefault(CONTENTS, self.kind())) != self.kind():
-            raise Refusal(f"the snapshot has {before}, and the job has {self.kind()}; undo that edit, or give the operator another uid")
+            raise Refusal(
+                f"the snapshot has {before}, and the job has {self.kind()}; undo that edit, "
+                "or drop the open windows with another uid and --allow-non-restored-state"
+            )
         ports.open(self.aggregate)
         ports.open(self.function)
         windowing = Windowing(self, ports)

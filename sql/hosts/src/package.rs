@@ -21,8 +21,8 @@ pub const PYTHON: &[Sources] = &[
         __init__ connection default errors expressions frames functions gateway jobs launch namespaces optional
         program results shipping tables testing text values),
     sources!("../../../", "python/flott/datastream/", ".py":
-        __init__ api common descriptors endpoints environment files formats functions graph kafka streams translation
-        triggers typeinfo windows),
+        __init__ api common descriptors endpoints environment files fingerprints formats functions graph kafka streams
+        translation triggers typeinfo windows),
     sources!("../../../", "python/flott/stage/", ".py":
         __init__ chain channel context endpoints operators pickles serving state store timers windowing),
     sources!("../../../", "python/flott/tableapi/", ".py":
