@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use flott_connector_base::columns::{Cells, picked};
 use flott_connector_base::json::{Json, JsonSettings};
-use flott_connector_base::mirror::{Layout, Mirror};
+use flott_connector_base::mirror::{Described, Layout, Mirror};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::{Error, Result};
 use flott_types::connector::Lookup;
@@ -191,7 +191,11 @@ pub fn verify(
         is_equal &= !one.is_obstacle;
         say(format!("{}: not copied: {}", one.name, one.why));
         for name in one.targets(pipeline, &*mirror) {
-            if plan.targets.iter().all(|wanted| wanted.name != name) && client.describe(&name)?.is_some() {
+            let is_copy = |found: Described| found.comment == pipeline.mark(&one.name);
+            if !one.is_obstacle
+                && plan.targets.iter().all(|wanted| wanted.name != name)
+                && client.describe(&name)?.is_some_and(is_copy)
+            {
                 is_equal = false;
                 say(format!(
                     "{name}: not compared, and may be stale; drop it, or add its source to 'tables.exclude'"

@@ -184,6 +184,7 @@ fn a_shard_that_returns_leaves_no_stale_row() {
 fn verify_fails_for_a_target_whose_source_has_lost_its_key() {
     let Some((source, target)) = pair(Product::Mysql) else { return };
     source.run(&format!("{ROWS}; CREATE TABLE keyless (id INT)"));
+    target.database().run(&format!("CREATE TABLE {}.keyless (own INT)", target.name()));
     let mut pipeline = Pipeline::new(&source, &target, "");
     pipeline.start();
     pipeline.await_equal("t");
@@ -207,6 +208,11 @@ fn a_target_that_is_routed_from_another_table_loses_the_rows_of_the_first() {
     (0..2).for_each(|_| pipeline.edit(&format!("{}.t\n", source.name), &format!("{}.u\n", source.name)));
     pipeline.start();
     pipeline.await_rows("copy", "id, n", &["3|0", "4|4"]);
+    // No checkpoint may have followed the sweep.
+    pipeline.kill();
+    (0..2).for_each(|_| pipeline.edit(&format!("{}.u\n", source.name), &format!("{}.t\n", source.name)));
+    pipeline.start();
+    pipeline.await_rows("copy", "id", &[1, 2, 3]);
 }
 
 #[test]

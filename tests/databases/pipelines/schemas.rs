@@ -188,6 +188,19 @@ fn evolve_follows_a_key_that_is_replaced_in_steps() {
 }
 
 #[test]
+fn evolve_drops_no_table_that_has_taken_the_name_of_a_target() {
+    let Some(mut pipeline) = started(&behavior("evolve")) else { return };
+    pipeline.source.run("DROP TABLE t");
+    pipeline.wait_for("was dropped, and so is");
+    let (target, name) = (pipeline.target.database(), pipeline.target.name());
+    target
+        .run(&format!("CREATE TABLE {name}.t (name text PRIMARY KEY); INSERT INTO {name}.t VALUES ('own')"));
+    pipeline.source.run("CREATE TABLE t (id int PRIMARY KEY)");
+    pipeline.wait_for("cannot be written by the key");
+    pipeline.await_rows("t", "name", &["own"]);
+}
+
+#[test]
 fn evolve_follows_a_key_whose_old_values_do_not_fit_its_new_type() {
     let Some(mut pipeline) = started(&behavior("evolve")) else { return };
     pipeline.source.run(

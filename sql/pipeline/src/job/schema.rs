@@ -57,6 +57,21 @@ fn has_begun(scanned: Result<()>) -> Result<bool> {
     }
 }
 
+/// The links to targets whose sources were all replaced by an edit of the routes. Those would mix the rows of both.
+fn rerouted(
+    plan: &Plan,
+    states: &[Option<&LinkState>],
+    dropped: &[&LinkState],
+    known: &HashMap<&TableName, &TargetState>,
+) -> Vec<usize> {
+    let kept = BTreeSet::from_iter(states.iter().flatten().chain(dropped).map(|state| &state.target));
+    let is_rerouted = |at: &usize| {
+        let (link, name) = (&plan.links[*at], &plan.targets[plan.links[*at].target].name);
+        !link.is_shard && known.contains_key(name) && !kept.contains(name)
+    };
+    (0..plan.links.len()).filter(is_rerouted).collect()
+}
+
 impl Session<'_> {
     /// Reads the catalog, unless its digest is as it was. Returns whether that has started the capture anew.
     pub(super) fn look(&mut self, is_urgent: bool) -> Result<bool> {
@@ -186,7 +201,9 @@ impl Session<'_> {
                         !state.keeps_rows
                             && own.clone().any(|(_, drift)| drift.as_ref().is_some_and(needs_rebuild))
                     }
-                    None => found.as_ref().is_some_and(|found| self.returns_with_other_key(wanted, found)),
+                    None => found.as_ref().is_some_and(|found| {
+                        marks.contains(&found.comment) && self.returns_with_other_key(wanted, found)
+                    }),
                 };
                 let is_rebuilt = is_unfit
                     && marks.len() == 1
@@ -199,6 +216,12 @@ impl Session<'_> {
                 let mut steps = if is_rebuilt && comment.take().is_some() {
                     let mut steps = self.steps(&pipeline.policy, wanted, None, &[], &marks[0], None)?;
                     steps.ddl.insert(0, Ddl::DropTable);
+                    if state.is_none() {
+                        notices::say(&format!(
+                            "the target '{}' has another key, and is created anew",
+                            wanted.name
+                        ));
+                    }
                     Steps { reread: Some("its target is created anew".into()), ..steps }
                 } else {
                     self.steps(&pipeline.policy, wanted, state, &renamed, &marks[0], found)?
@@ -229,7 +252,11 @@ impl Session<'_> {
         running.values_mut().filter(|target| !kept.contains(&target.state.name)).for_each(Target::pause);
         let emptied =
             outlooks.values().filter(|one| one.steps.reread.is_some()).map(|one| &one.steps.layout.name);
-        self.await_rereads(&before, &emptied.filter(|name| known.contains_key(name)).collect())?;
+        let rerouted = rerouted(&plan, &states, &dropped, &known);
+        let emptied = emptied
+            .filter(|name| known.contains_key(name))
+            .chain(rerouted.iter().map(|at| &plan.targets[plan.links[*at].target].name));
+        self.await_rereads(&before, &emptied.collect())?;
 
         for (at, wanted) in plan.targets.iter().enumerate() {
             let (state, kept) = (known.get(&wanted.name).copied(), running.remove(&wanted.name));
@@ -263,7 +290,11 @@ impl Session<'_> {
         };
         self.history.former_links.extend(left_links.into_iter().filter(is_left));
         self.mend_returned();
-        self.mend_rerouted(&plan, &before, &dropped);
+        for at in rerouted {
+            let LinkState { source, target, .. } = &self.tables.links[at].state;
+            notices::say(&format!("the target '{target}' is now the copy of '{}'", source.name));
+            self.tables.reread(at, true);
+        }
         dropped.iter().try_for_each(|state| self.drop_link(state))
     }
 
@@ -272,21 +303,6 @@ impl Session<'_> {
         let (mirror, policy) = (&*self.mirror, &self.task.pipeline.policy);
         self.former_targets.contains(&(wanted.name.clone(), false))
             && !Evolution { mirror, policy, wanted, known: None, renamed: &[], mark: "" }.has_key(found)
-    }
-
-    /// A target whose sources were all replaced by an edit of the routes would mix the rows of both.
-    fn mend_rerouted(&mut self, plan: &Plan, before: &State, dropped: &[&LinkState]) {
-        let mut kept = BTreeSet::from_iter(self.tables.links.iter().map(|link| link_name(&link.state)));
-        kept.extend(dropped.iter().map(|state| link_name(state)));
-        let mut rerouted = BTreeSet::from_iter(before.links.iter().map(|state| &state.target));
-        for state in before.links.iter().filter(|state| kept.contains(&link_name(state))) {
-            rerouted.remove(&state.target);
-        }
-        for (at, link) in plan.links.iter().enumerate() {
-            if !link.is_shard && rerouted.contains(&plan.targets[link.target].name) {
-                self.tables.reread(at, true);
-            }
-        }
     }
 
     /// A shard that was not copied for a while may have lost rows. A sweep would also remove those of shards that are still away.
