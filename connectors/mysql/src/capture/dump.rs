@@ -11,6 +11,7 @@ use mysql_common::constants::Command;
 
 use super::binlog::event::{self, Event, Header};
 use super::binlog::gtid::GtidSet;
+use super::history;
 use super::progress::{Position, Sent, TransactionId};
 use super::server::Server;
 use crate::client::Connection;
@@ -62,7 +63,6 @@ impl Dump {
             }
             return Dump::open(server, position, true, stop);
         };
-        position.file.clear();
         let partly_sent = sent.iter().filter_map(|sent| match &sent.transaction {
             TransactionId::Global(gtid) => Some(gtid),
             TransactionId::Next => None,
@@ -91,8 +91,11 @@ impl Dump {
                 return lacks(server, &executed, &read);
             }
             if !gtids.includes(&server.gtids("gtid_purged")?) {
-                return Err(gone(server.name(), &position.to_string()));
+                return Err(gone(server.name(), &format!("the GTIDs '{gtids}'")));
             }
+        }
+        if is_same && !position.file.is_empty() {
+            history::check(server, position, &gtids, stop)?;
         }
         *position = Position { gtids: Some(gtids), ..server.at("", 0) };
         Dump::open(server, position, true, stop)

@@ -14,6 +14,7 @@ mod check;
 mod connector;
 mod dump;
 mod follow;
+mod history;
 mod log;
 mod options;
 mod progress;

@@ -1,7 +1,6 @@
 //! The progress that an attempt starts with: the position of its startup mode, and the tables that it has yet to read.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use flott_cdc::{Capture, Startup};
@@ -9,20 +8,26 @@ use flott_connector_base::retry::Stop;
 use flott_dataflow::notices;
 use flott_schema::{Error, Result};
 
-use super::binlog::event::Event;
-use super::catalog;
 use super::check::check;
-use super::dump::Dump;
+use super::dump::START_ANEW;
 use super::options::{MySql, Start};
 use super::progress::{Copied, Position, Progress};
 use super::server::Server;
-use super::zone;
+use super::{catalog, history, zone};
 
 pub fn start(capture: &Capture<MySql>) -> Result<Progress> {
     let server = &mut Server::open(&capture.settings[0].login)?;
     let all = catalog::tables(server, &capture.tables)?;
     check(server, capture, &all)?;
     let (mut progress, startup, stop) = (capture.output.progress(), capture.startup(), capture.output.stop());
+    if capture.settings.iter().all(|settings| settings.zone.is_some())
+        && let Some(before) = progress.zone.take()
+        && capture.settings.iter().any(|settings| settings.zone != before.parse().ok())
+    {
+        notices::say(&format!(
+            "'server-time-zone' is new, and earlier rows were read in {before}; if the two differ, results by TIMESTAMP columns are wrong: {START_ANEW}"
+        ));
+    }
     if progress.zone.is_none() && capture.settings.iter().any(|settings| settings.zone.is_none()) {
         let found = zone::find(server, capture.tables[0].zone)?;
         progress.zone = Some(found.ok_or_else(|| zone::unknown(server))?.to_string());
@@ -92,10 +97,5 @@ fn position(server: &mut Server, startup: Startup, start: &Start, stop: &Stop) -
 }
 
 fn begun_ms(server: &Server, file: &Position, stop: &Stop) -> Result<i64> {
-    let mut seconds = 0;
-    Dump::scan(server, file, stop, |header, event, _| {
-        seconds = header.seconds;
-        Ok(if matches!(event, Event::Format) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-    })?;
-    Ok(i64::from(seconds) * 1000)
+    Ok(i64::from(history::head(server, file, stop)?.0) * 1000)
 }
