@@ -27,7 +27,7 @@ pub const OPTIONS: &[OptionSpec] = &[
         "scan.startup.checkpoint-wait",
         "How long the first rows wait for a checkpoint to begin. They then wait until one completes.",
     )
-    .default("6 s"),
+    .default("12 s"),
     OptionSpec::new("scan.full-changelog", "Reads the document before and after each change.")
         .default("false"),
     OptionSpec::new(

@@ -70,7 +70,7 @@ impl Database for MySql {
             "scan.startup.checkpoint-wait",
             "How long the first rows wait for a checkpoint to begin. They then wait until one completes.",
         )
-        .default("6 s"),
+        .default("12 s"),
         OptionSpec::new(CHUNK_COLUMN, "A `NOT NULL` column that divides a table without a key into chunks."),
         OptionSpec::ignored("server-id"),
         OptionSpec::ignored("heartbeat.interval"),
