@@ -68,3 +68,32 @@ fn a_table_of_a_pattern_may_be_rotated() {
         mirrors(&mut job, &db, "SELECT * FROM t UNION ALL SELECT * FROM t_old");
     }
 }
+
+#[test]
+fn an_edit_that_changes_the_values_of_earlier_rows_is_named() {
+    let Some(db) = both().last() else { return };
+    db.run("CREATE TABLE t (id INT PRIMARY KEY, v DECIMAL(9, 3)); INSERT INTO t VALUES (1, 1.456)");
+    let copy = text(&db, "id INT, v DECIMAL(9, 2)", "");
+    let sum = copy
+        .replace("SELECT * FROM t", "SELECT 1, CAST(SUM(CAST(v AS DECIMAL(20, 3))) AS DECIMAL(9, 2)) FROM t");
+    let run = |text: &str| {
+        let mut job = Script::start(text);
+        job.wait_for("[1, 1.46]");
+        job.wait_for_checkpoint();
+        job
+    };
+    let mut job = run(&sum);
+    let wider = sum.replacen("DECIMAL(9, 2)", "DECIMAL(12, 2)", 1);
+    job.restore_as(&wider);
+    job.wait_for_checkpoint();
+    job.restore_as(&wider.replace("(12, 2)", "(12, 3)"));
+    fails(&mut job, &["`v` was read as DECIMAL(12, 2)"]);
+
+    let mut job = run(&copy);
+    job.restore_as(
+        &text(&db, "id INT, v DECIMAL(9, 2)", ", 'server-time-zone' = 'Asia/Tokyo'")
+            .replace("FROM t", "FROM t WHERE v > 5"),
+    );
+    job.wait_for("its filter has changed");
+    job.wait_for("'server-time-zone' is new");
+}

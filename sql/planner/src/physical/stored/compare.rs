@@ -7,12 +7,14 @@ use std::collections::BTreeSet;
 
 use flott_expr::Expr;
 use flott_table::convert::Conversion;
+use flott_types::Type;
+use flott_types::connector::Changelog;
 
 use super::aggregates::{Aggregates, Edit, edit};
 use super::form::{StoredNode, StoredPlan};
 use super::structure::frame;
 use super::structure::{Branch, Shape, Term, Terms, calls, outer};
-use super::takeover::{StateMapping, has_strays, sinks_of};
+use super::takeover::{START_ANEW, StateMapping, has_strays, sinks_of};
 use crate::physical::node::Step;
 use crate::physical::operator::Operator;
 use crate::physical::plan::describe;
@@ -58,6 +60,17 @@ impl<'a> Side<'a> {
         Some((frame, Aggregates { operator, terms: self.shapes[at].columns.get(*keys..)? }))
     }
 
+    /// The nodes that rows pass on their way to this one, from the last state or scan on.
+    fn way_to(&self, at: usize) -> BTreeSet<usize> {
+        let (mut found, mut open) = (BTreeSet::new(), self.inputs(at).to_vec());
+        while let Some(at) = open.pop() {
+            if found.insert(at) && !matches!(self.node(at).step, Step::Stateful { .. }) {
+                open.extend(self.inputs(at));
+            }
+        }
+        found
+    }
+
     fn statements(&self, sink: &str) -> usize {
         self.plan.tables.sinks.iter().filter(|other| other.name == sink).count()
     }
@@ -91,12 +104,27 @@ fn sources(old: &StoredPlan, new: &StoredPlan, terms: &mut Terms) -> [Vec<Term>;
     [(0..old.len()).map(term).collect(), of_new]
 }
 
+/// Whether a column has the same values in both types. A row may gain or lose fields.
+fn keeps_values(old: &Type, new: &Type) -> bool {
+    let is_integer = |ty: &Type| matches!(ty, Type::TinyInt | Type::SmallInt | Type::Int | Type::BigInt);
+    match (old, new) {
+        (Type::Decimal(_, old), Type::Decimal(_, new)) => old == new,
+        (Type::Array(old), Type::Array(new)) | (Type::Map(_, old), Type::Map(_, new)) => {
+            keeps_values(old, new)
+        }
+        (Type::Row(old), Type::Row(new)) => {
+            new.iter().all(|new| old.iter().all(|old| old.name != new.name || keeps_values(&old.ty, &new.ty)))
+        }
+        // A column that no statement reads has the type NULL.
+        _ => old == new || is_integer(old) && is_integer(new) || [old, new].contains(&&Type::Null),
+    }
+}
+
 /// The mapping of each node of `new`.
 pub fn compare(old: &StoredPlan, new: &StoredPlan) -> Vec<StateMapping> {
     let mut terms = Terms::default();
     let casts_changes = |plan: &StoredPlan| {
-        let is_updating =
-            |input: &usize| plan.nodes[*input].0.changelog != flott_types::connector::Changelog::Append;
+        let is_updating = |input: &usize| plan.nodes[*input].0.changelog != Changelog::Append;
         plan.nodes.iter().any(|(node, inputs)| match &node.step {
             Step::Calc { filter, project } => {
                 inputs.iter().any(is_updating) && filter.iter().chain(project).any(Expr::can_fail)
@@ -187,7 +215,45 @@ impl Comparison<'_> {
                 None => self.new.rows[at][0].base = self.terms.of(format!("empty {at}")),
             }
         }
+        if let Some(other) = self.pairs[at]
+            && self.copies_other_rows(at, other)
+        {
+            mapping.note = format!(
+                "its filter has changed, so it lacks earlier rows that pass now, and keeps those that do not, even if they are deleted; for right results {START_ANEW}"
+            );
+        }
         mapping
+    }
+
+    /// Whether it is the sink of a table of changes, with no state between them, and with another filter than before.
+    fn copies_other_rows(&self, at: usize, other: usize) -> bool {
+        let filters = |side: &Side<'_>, at| {
+            BTreeSet::from_iter(side.inflow(at).into_iter().flatten().flat_map(|(_, filters)| filters))
+        };
+        let way = || self.new.way_to(at).into_iter().map(|at| self.new.node(at));
+        matches!(self.new.node(at).step, Step::Sink(_))
+            && way().all(|node| !matches!(node.step, Step::Stateful { .. }))
+            && way().any(|node| node.changelog != Changelog::Append)
+            && filters(&self.new, at) != filters(&self.old, other)
+    }
+
+    /// A column of a table of changes that a state's input is computed from, and whose values differ by its new type.
+    fn retyped(&self, at: usize) -> Option<String> {
+        let (scans, way): (Vec<_>, Vec<_>) =
+            self.new.way_to(at).into_iter().partition(|at| matches!(self.new.node(*at).step, Step::Scan(_)));
+        let is_read = |column: Term| {
+            let shapes = way.iter().map(|at| &self.new.shapes[*at]);
+            shapes
+                .flat_map(|shape| shape.columns.iter().chain(&shape.filters))
+                .any(|term| self.terms.reads(*term, column))
+        };
+        scans.into_iter().filter(|scan| self.new.node(*scan).retracts()).find_map(|scan| {
+            let (now, before) = (self.new.node(scan), self.old.node(self.pairs[scan]?));
+            now.names.iter().zip(&now.types).zip(&self.new.shapes[scan].columns).find_map(|((name, new), term)| {
+                let old = &before.types[before.names.iter().position(|other| other == name)?];
+                (!keeps_values(old, new) && is_read(*term)).then(|| format!("`{name}` was read as {old}, so as {new} it would retract values that were never added"))
+            })
+        })
     }
 
     /// The free old node that differs from this one only in its aggregates, and what would become of those.
@@ -280,6 +346,11 @@ impl Comparison<'_> {
                     }
                 }
             }
+        }
+        if !matches!(spec, Operator::Convert { spec, .. } if spec.is_by_key)
+            && let Some(doubt) = self.retyped(at)
+        {
+            mapping.doubt = Some(doubt);
         }
         let zones = [&self.old, &self.new].map(|side| side.plan.settings.zone);
         if zones[0] != zones[1] {

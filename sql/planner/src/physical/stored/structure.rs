@@ -105,6 +105,15 @@ impl Terms {
         exprs.iter().map(|expr| self.expr(expr, columns)).collect()
     }
 
+    /// Whether a term is `part`, or is computed from it.
+    pub fn reads(&self, term: Term, part: Term) -> bool {
+        term == part
+            || self
+                .computed
+                .get(&term)
+                .is_some_and(|(_, operands)| operands.iter().any(|one| self.reads(*one, part)))
+    }
+
     /// An expression for a term over the columns that `given` has, if they decide it.
     pub fn over(&self, term: Term, given: &dyn Fn(Term) -> Option<Expr>) -> Option<Expr> {
         given(term).or_else(|| {

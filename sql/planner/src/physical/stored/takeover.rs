@@ -316,6 +316,8 @@ impl Plan {
                         verdict(outcome, Vec::from_iter(reasons).join("; "))
                     }
                 }
+            } else if !mapping.note.is_empty() {
+                verdict(RestoreOutcome::Kept, mapping.note);
             }
             if !mapping.guard.is_empty() {
                 self.guards.insert(at, mapping.guard);
