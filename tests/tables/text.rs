@@ -285,6 +285,20 @@ fn debeziums_schema_tells_what_values_mean() {
 }
 
 #[test]
+fn the_placeholder_of_a_long_value_is_no_value() {
+    let folder = tempfile::tempdir().unwrap();
+    let read = |columns| {
+        let update = r#"{"op":"u","before":null,"after":{"id":1,"text":"__debezium_unavailable_value"}}"#;
+        let mut table = Table::file(folder.path(), "debezium-json", columns, update);
+        table.0.primary_key = vec![0];
+        table.read()
+    };
+    let columns = [("id", Type::Int), ("text", Type::String)];
+    assert_fails(read(&columns), "lacks the long value of `text`");
+    assert_eq!(read(&columns[..1]).unwrap(), ["UpdateAfter 1"]);
+}
+
+#[test]
 fn without_a_schema_no_scale_or_unit_is_guessed() {
     let columns = [("price", Type::Decimal(9, 2)), ("born", Type::Date), ("at", Type::Timestamp(3))];
     let message = r#"{"op":"c","after":{"price":"BOI=","born":20000}}"#;

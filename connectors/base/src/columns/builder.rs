@@ -168,6 +168,14 @@ impl Builder {
         self.view(bytes);
     }
 
+    /// Whether the last value is this text, which must be too long for a view to hold.
+    #[doc(hidden)]
+    pub fn ends_with_long(&self, text: &str) -> bool {
+        self.valid.last() == Some(&true)
+            && self.wide.last().is_some_and(|view| *view as u32 as usize == text.len())
+            && self.data.ends_with(text.as_bytes())
+    }
+
     #[inline]
     fn view(&mut self, bytes: &[u8]) {
         // Overlapping words take a short value with fewer branches than a copy of its length.

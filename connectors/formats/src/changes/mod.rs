@@ -24,6 +24,9 @@ use super::json::Json;
 use crate::columns::{Cells, Rows};
 use crate::quick::{Outline, Outlined};
 
+/// What Debezium writes for a value that PostgreSQL stores apart, and has not logged.
+const UNAVAILABLE: &str = "__debezium_unavailable_value";
+
 #[derive(Clone)]
 pub struct Changes {
     pub json: Json,
@@ -162,9 +165,18 @@ impl Changes {
         let found = (!wanted.is_empty())
             .then(|| finder.find(event.body, event.schema, json, is_quick))
             .transpose()?;
-        let mut add = |kind, row: Row<'_>| {
+        let mut add = |kind, row: Row<'_>, lacks_before: bool| {
             if !images.as_mut().is_some_and(|images| images.read(json, row, rows)) {
                 values::read_row(json, *tool, row, &mut rows.row).map_err(Undecodable)?;
+            }
+            if lacks_before
+                && let Some(at) =
+                    rows.row.children.iter().position(|column| column.ends_with_long(UNAVAILABLE))
+            {
+                return Err(Undecodable(format!(
+                    "the update lacks the long value of `{}`; give the table REPLICA IDENTITY FULL, or leave that column out of the query",
+                    rows.row.names[at]
+                )));
             }
             if let Some(found) = &found {
                 finder.append(found, json, *zone, &mut rows.metadata).map_err(Undecodable)?;
@@ -174,17 +186,17 @@ impl Changes {
         };
         let read = event.each_row(columns, |before, after| match (before, after) {
             (Some(before), Some(after)) => {
-                add(RowKind::UpdateBefore, before)?;
-                add(RowKind::UpdateAfter, after)
+                add(RowKind::UpdateBefore, before, false)?;
+                add(RowKind::UpdateAfter, after, false)
             }
             (None, Some(after)) if event.operation == Operation::Update => match is_keyed {
-                true => add(RowKind::UpdateAfter, after),
+                true => add(RowKind::UpdateAfter, after, true),
                 false => Err(Undecodable(
                     missing("the row before an update").0 + " Or declare the table's PRIMARY KEY",
                 )),
             },
-            (None, Some(after)) => add(RowKind::Insert, after),
-            (Some(before), None) => add(RowKind::Delete, before),
+            (None, Some(after)) => add(RowKind::Insert, after, false),
+            (Some(before), None) => add(RowKind::Delete, before, false),
             (None, None) => Err(Undecodable(format!(
                 "the table was {}, and the change does not list its rows; to keep them and go on, set the format's 'ignore-parse-errors'",
                 if event.is_drop { "dropped" } else { "truncated" }
