@@ -1,5 +1,8 @@
 //! Kafka tables, with a real broker and registry.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use flott_connector_kit::{SinkCheck, SourceCheck};
@@ -9,7 +12,8 @@ use flott_dataflow::time::WatermarkStrategy;
 use flott_types::Type;
 use flott_types::connector::ScanRequest;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
-use rdkafka::{Offset, TopicPartitionList};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use tempfile::tempdir;
 
 use super::kit::*;
@@ -194,6 +198,67 @@ fn changes_become_upserts_and_tombstones() {
     ]);
     assert_eq!(changes.read().unwrap(), ["1|a|0|1970-01-01 00:00:00.005|0", "Delete 1|a|1|NULL|0"]);
     assert_fails(changes.copy_to(&changes), "VIRTUAL");
+}
+
+#[test]
+fn the_changes_of_a_key_share_a_partition() {
+    let Some(broker) = broker() else { return };
+    let (folder, name) = (tempdir().unwrap(), "x".repeat(1000));
+    let line = |n| format!("{{\"op\":\"c\",\"after\":{{\"id\":{},\"name\":\"{name}\"}}}}\n", n % 50);
+    let changes = Table::file(folder.path(), "debezium-json", &PAIR, String::from_iter((0..5000).map(line)));
+    for (key, partitions) in [(vec![0], 4), (vec![], 1)] {
+        let mut table = topic(broker, "kafka", 4, &PAIR).1.with("format=debezium-json");
+        table.0.primary_key = key;
+        changes.copy_to(&table).unwrap();
+        table.0.metadata = columns(&[("partition", Type::Int)]);
+        let rows = BTreeSet::from_iter(table.read().unwrap());
+        let used = BTreeSet::from_iter(rows.iter().map(|row| row.rsplit('|').next()));
+        assert_eq!((rows.len(), used.len()), (50, partitions));
+    }
+}
+
+#[test]
+fn a_tombstone_stands_for_a_delete_that_was_compacted() {
+    let Some(broker) = broker() else { return };
+    let name = broker.topic("compacted", 1);
+    let producer: BaseProducer =
+        ClientConfig::new().set("bootstrap.servers", &broker.address).create().unwrap();
+    let send = |key: &str, payload: Option<&str>| {
+        producer.send(BaseRecord::<str, str> { payload, ..BaseRecord::to(&name).key(key) }).unwrap()
+    };
+    let row = |id: u32| format!(r#"{{"id":{id},"v":{},"at":"2026-01-01 00:00:00"}}"#, 10u32.pow(id));
+    (0..5).for_each(|id| {
+        send(&format!(r#"{{"id":{id}}}"#), Some(&format!(r#"{{"op":"c","after":{}}}"#, row(id))))
+    });
+    send(r#"{"id":0}"#, Some(&format!(r#"{{"op":"d","before":{}}}"#, row(0))));
+    let schema =
+        r#"{"type":"struct","fields":[{"type":"int32","optional":false,"field":"id"}],"name":"t.Key"}"#;
+    let wrapped = format!(r#"{{"schema":{schema},"payload":{{"id":2}}}}"#);
+    for key in [r#"{"id":0}"#, r#"{"id":1}"#, &wrapped, r#"{"other":3}"#, r#"Struct{"id"=4}"#, r#"{"id":9}"#]
+    {
+        send(key, None);
+    }
+    producer.flush(Duration::from_secs(60)).unwrap();
+    for (setting, sum) in [
+        ("whole-rows' = 'false", "11000"),
+        ("events-duplicate' = 'true", "11000"),
+        ("whole-rows' = 'true", "11110"),
+    ] {
+        let script = format!(
+            "SET 'table.exec.source.cdc-{setting}'; SET 'execution.runtime-mode' = 'streaming';
+             CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, v INT NOT NULL, `at` TIMESTAMP(3), WATERMARK FOR `at` AS `at`)
+             WITH ('connector' = 'kafka', 'topic' = '{name}', 'properties.bootstrap.servers' = '{}', 'format' = 'debezium-json',
+               'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'latest-offset');
+             CREATE TABLE p (v INT, `at` TIMESTAMP(3)) WITH ('connector' = 'print');
+             INSERT INTO p SELECT SUM(v), MAX(`at`) FROM t",
+            broker.address
+        );
+        let printed = crate::servers::sql::run_sql(&script).succeeded();
+        assert!(
+            printed.lines().rfind(|line| line.contains('[')).unwrap().contains(&format!("[{sum},")),
+            "{setting}: {printed}"
+        );
+    }
 }
 
 #[test]

@@ -177,6 +177,12 @@ pub trait Scan {
         None
     }
 
+    /// A scan for a job that needs no more of a delete than its primary key.
+    #[doc(hidden)]
+    fn deleting_by_key(&self) -> Option<Box<dyn Scan>> {
+        None
+    }
+
     /// A scan for a job whose sinks can keep changes of a failed attempt.
     #[doc(hidden)]
     fn written_at_once(&self) -> Option<Box<dyn Scan>> {

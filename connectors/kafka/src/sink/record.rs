@@ -14,6 +14,7 @@ pub struct ProducerRecord {
     headers: Vec<(usize, Option<usize>)>,
     partition: Option<i32>,
     is_for_all_partitions: bool,
+    ordering_hash: Option<u64>,
     timestamp_ms: Option<i64>,
 }
 
@@ -34,7 +35,7 @@ impl ProducerRecord {
         self.header_bytes.clear();
         self.headers.clear();
         (self.partition, self.is_for_all_partitions) = (None, false);
-        self.timestamp_ms = None;
+        (self.ordering_hash, self.timestamp_ms) = (None, None);
     }
 
     /// The destination topic.
@@ -117,6 +118,16 @@ impl ProducerRecord {
     #[doc(hidden)]
     pub fn set_for_all_partitions(&mut self, is_for_all: bool) {
         self.is_for_all_partitions = is_for_all;
+    }
+
+    /// Messages with the same hash share a partition, where the partitioner would choose any.
+    #[doc(hidden)]
+    pub fn set_ordering_hash(&mut self, hash: Option<u64>) {
+        self.ordering_hash = hash;
+    }
+
+    pub(crate) fn ordering_hash(&self) -> Option<u64> {
+        self.ordering_hash
     }
 
     pub(crate) fn is_for_all_partitions(&self) -> bool {

@@ -4,6 +4,7 @@ mod offsets;
 mod options;
 mod sink;
 mod source;
+mod tombstones;
 
 use std::time::Duration;
 
@@ -62,6 +63,7 @@ struct Table {
     on_bad_record: OnBadRecord,
     /// Whether the key's format ignores parse errors, whatever the value's does.
     skips_bad_keys: bool,
+    is_debezium_json: bool,
     sink: Node,
     guarantee: DeliveryGuarantee,
     is_guarantee_set: bool,
@@ -160,6 +162,7 @@ impl Kafka {
             scan: if changelog == Changelog::Append { scan } else { scan.keeping_order("scan")? },
             offsets: Offsets::new(&options, &topics, self.is_upsert)?,
             discovery: options.duration("scan.topic-partition-discovery.interval")?,
+            is_debezium_json: declared.name == "debezium-json",
             on_bad_record: declared.on_bad_record()?,
             sink: Node::new(table, &options, "sink")?,
             guarantee: semantic

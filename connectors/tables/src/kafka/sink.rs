@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 use flott_connectors::message::Taken;
 use flott_dataflow::api::ChangeStream;
 use flott_dataflow::batch::Batch;
-use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind};
+use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind, key_hashes};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{Sink, SinkWriter};
 use flott_dataflow::snapshot::Background;
@@ -36,12 +36,17 @@ pub(super) struct Writing {
     sink: KafkaSink<Serializer>,
 }
 
+/// The columns of the primary key that can be hashed.
+fn flat_key(table: &Table) -> Vec<KeyColumn> {
+    let key = table.info.primary_key.iter().filter(|at| !table.info.columns[**at].ty.is_nested());
+    key.map(|at| KeyColumn::Nullable(*at)).collect()
+}
+
 fn exchange(table: &Table) -> Result<Vec<KeyColumn>> {
     if table.changelog == Changelog::Append || table.sink.parallelism.is_none_or(|tasks| tasks == 1) {
         return Ok(Vec::new());
     }
-    let key = table.info.primary_key.iter().filter(|at| !table.info.columns[**at].ty.is_nested());
-    let key = Vec::from_iter(key.map(|at| KeyColumn::Nullable(*at)));
+    let key = flat_key(table);
     if key.is_empty() {
         return Err(Error::configuration("'sink.parallelism' would reorder the updates of this table")
             .with_remedy("remove it, or declare a PRIMARY KEY that is not nested"));
@@ -109,6 +114,8 @@ pub(super) struct Serializer {
     value: (Encoder, Cells),
     metadata: (Vec<Option<Metadata>>, Cells),
     kinds: Kinds,
+    /// Of each row's primary key, in a topic of changes. Without a key they are equal, so one partition gets all.
+    hashes: Vec<u64>,
 }
 
 impl Serializer {
@@ -134,6 +141,7 @@ impl Serializer {
             value: open(&table.value, "value")?,
             metadata: (metadata, none),
             kinds: Kinds::Same(RowKind::Insert),
+            hashes: Vec::new(),
             table,
         })
     }
@@ -148,6 +156,9 @@ impl Serializer {
         }
         self.metadata.1 = Cells::of_columns(&info.metadata, &batch.columns()[info.columns.len()..])?;
         self.kinds = batch.kinds().clone();
+        if self.table.changelog == Changelog::Retract {
+            key_hashes(batch, &flat_key(&self.table), &mut self.hashes)?;
+        }
         Ok(())
     }
 
@@ -208,6 +219,7 @@ impl KafkaRecordSerializer<Row> for Serializer {
         }
         let (row, kind) = (*row, self.kinds.get(*row));
         self.address(row, message)?;
+        message.set_ordering_hash(self.hashes.get(row).copied());
         if let Some((encoder, cells)) = &mut self.key
             && !encoder.is_absent(cells, row)
             && encoder.encode(cells, row, kind, message.key_mut())? == Taken::NotYet

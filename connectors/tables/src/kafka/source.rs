@@ -13,6 +13,7 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{Changelog, Scan, ScanRequest};
 use flott_types::{Type, ZoneId};
 
+use super::tombstones::Tombstones;
 use super::{Metadata, Part, Table};
 use crate::options::check_metadata;
 use flott_formats::columns::{Builder, Finished, Rows, picked, to_decode};
@@ -22,6 +23,7 @@ use flott_formats::{Decoder, Format};
 pub(super) struct Reading {
     table: Table,
     metadata: Vec<Option<Metadata>>,
+    deletes_by_key: bool,
 }
 
 impl Reading {
@@ -48,7 +50,8 @@ impl Reading {
                 .collect();
         }
         check_metadata(&table.info, &keys)?;
-        Ok(Reading { metadata: table.info.metadata.iter().map(Metadata::of).collect::<Result<_>>()?, table })
+        let metadata = table.info.metadata.iter().map(Metadata::of).collect::<Result<_>>()?;
+        Ok(Reading { table, metadata, deletes_by_key: false })
     }
 }
 
@@ -59,6 +62,12 @@ impl Scan for Reading {
 
     fn changelog(&self) -> Changelog {
         self.table.changelog
+    }
+
+    fn deleting_by_key(&self) -> Option<Box<dyn Scan>> {
+        // A tombstone lacks the metadata of the format.
+        let is_possible = self.table.is_debezium_json && !self.metadata.contains(&None);
+        is_possible.then(|| Box::new(Reading { deletes_by_key: true, ..self.clone() }) as _)
     }
 
     fn build(&self, env: &StreamEnv, request: ScanRequest) -> Result<ChangeStream> {
@@ -104,6 +113,7 @@ impl KafkaFormat for Reading {
         }
         let key = key.as_ref().map(open).transpose()?;
         Ok(Messages {
+            tombstones: self.deletes_by_key.then(|| Tombstones::new(info)),
             table: self.table.clone(),
             key,
             value,
@@ -118,6 +128,7 @@ pub(super) struct Messages {
     table: Table,
     key: Option<(Decoder, Rows)>,
     value: (Decoder, Rows),
+    tombstones: Option<Tombstones>,
     /// With their positions in the batch.
     metadata: Vec<(usize, Metadata, Builder)>,
     /// Whether the message that was just refused is skipped, even if bad values fail the job.
@@ -137,7 +148,20 @@ impl Messages {
             Some(_) if is_upsert => values.kinds[first..].fill(RowKind::UpdateAfter),
             None if is_upsert => values.close(RowKind::Delete),
             None if matches!(decoder, Decoder::Raw(_)) => values.close(RowKind::Insert),
-            _ => {}
+            None => {
+                let delete = self.tombstones.as_ref().and_then(|tombstones| tombstones.lost_delete(message));
+                // The key may have another format.
+                if delete.is_some_and(|delete| decoder.decode(delete.as_bytes(), values).is_err()) {
+                    values.truncate(first);
+                }
+            }
+            Some(_) => {
+                if let Some(tombstones) = &mut self.tombstones
+                    && values.kinds[first..] == [RowKind::Delete]
+                {
+                    tombstones.note_delete(message);
+                }
+            }
         }
         for row in first..values.len() {
             if let Some((decoder, keys)) = &mut self.key {

@@ -149,7 +149,11 @@ impl Topic {
                 _ => Destination::Nowhere,
             },
             None => {
-                partitioner.partition(message.key(), count).map_or(Destination::Any, Destination::Partition)
+                let ordered = || message.ordering_hash().map(|hash| (hash % count as u64) as usize);
+                partitioner
+                    .partition(message.key(), count)
+                    .or_else(ordered)
+                    .map_or(Destination::Any, Destination::Partition)
             }
         }
     }

@@ -1,0 +1,45 @@
+//! Debezium follows each delete with a tombstone. Compaction keeps only that one, whose key must then do for the delete.
+
+use std::collections::HashMap;
+
+use flott_dataflow::key::stable_hash;
+use flott_kafka::source::Message;
+use flott_types::connector::TableInfo;
+
+pub struct Tombstones {
+    /// The names of the primary key, as JSON has them.
+    members: Vec<String>,
+    /// The offset of the last delete in each partition.
+    deletes: HashMap<u64, i64>,
+}
+
+fn partition(message: &Message<'_>) -> u64 {
+    stable_hash(&(message.topic, message.partition))
+}
+
+impl Tombstones {
+    pub fn new(table: &TableInfo) -> Self {
+        let members = table.primary_key.iter().map(|at| format!("\"{}\"", table.columns[*at].name)).collect();
+        Tombstones { members, deletes: HashMap::new() }
+    }
+
+    pub fn note_delete(&mut self, message: &Message<'_>) {
+        self.deletes.insert(partition(message), message.offset);
+    }
+
+    /// The message that a tombstone stands for, unless that has just been read.
+    pub fn lost_delete(&self, tombstone: &Message<'_>) -> Option<String> {
+        let key = str::from_utf8(tombstone.key?).ok()?.trim();
+        if self.deletes.get(&partition(tombstone)) == Some(&(tombstone.offset - 1))
+            || !self.members.iter().all(|member| key.contains(member))
+        {
+            return None;
+        }
+        Some(match key.strip_prefix(r#"{"schema":{"#).and_then(|rest| rest.split_once(r#","payload":"#)) {
+            Some((schema, payload)) => format!(
+                r#"{{"schema":{{"type":"struct","fields":[{{"field":"before",{schema}]}},"payload":{{"op":"d","before":{payload}}}"#
+            ),
+            None => format!(r#"{{"op":"d","before":{key}}}"#),
+        })
+    }
+}
