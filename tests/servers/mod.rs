@@ -22,7 +22,7 @@ pub mod sql;
 pub mod stand_in;
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -138,6 +138,23 @@ impl Process {
     /// Kills the server and starts it again.
     pub fn restart(&self) {
         self.kill();
+        self.start();
+    }
+
+    /// Copies the files of the server into a folder, and stops it meanwhile.
+    pub fn back_up(&self, folder: &Path) {
+        self.offline(r#"cp -a "$1" "$2""#, folder);
+    }
+
+    /// Restarts the server with the files of [`Self::back_up`].
+    pub fn set_back(&self, folder: &Path) {
+        self.offline(r#"rm -r "$1"; cp -a "$2" "$1""#, folder);
+    }
+
+    fn offline(&self, command: &str, backup: &Path) {
+        self.stop();
+        let paths = [self.data(), backup.join("data")];
+        assert!(Command::new("sh").args(["-ec", command, "sh"]).args(paths).status().unwrap().success());
         self.start();
     }
 

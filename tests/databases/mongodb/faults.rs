@@ -127,6 +127,30 @@ fn a_snapshot_outlasts_the_oplog_and_a_stopped_job_does_not() {
 }
 
 #[test]
+fn a_server_that_is_set_back_is_refused() {
+    let Some(db) = mongodb::own_database("rs0", "") else { return };
+    let backup = tempfile::tempdir().unwrap();
+    db.python("db.c.insert_one({'_id': 1})");
+    let mut script = Script::start(&print_all(&format!("_id INT, {KEY}"), &db.cdc("c")));
+    script.wait_for("+I[1]");
+    db.server.process.back_up(backup.path());
+    db.python("db.c.insert_one({'_id': 2})");
+    script.wait_for("+I[2]");
+    // The position leaves that change behind.
+    db.python("db.other.insert_one({})");
+    std::thread::sleep(Duration::from_secs(2));
+    script.wait_for_checkpoint();
+    script.restore();
+    script.wait_for_checkpoint();
+    script.kill();
+    db.server.process.set_back(backup.path());
+    db.python("db.other.insert_one({})");
+    script.restore();
+    let error = script.wait().stderr;
+    assert!(error.contains("has lost changes that the job has read"), "{error}");
+}
+
+#[test]
 fn a_new_shard_key_loses_no_document() {
     let Some(config) = mongodb::own_database("rs0", "--configsvr") else { return };
     let router = flott_ports::address();

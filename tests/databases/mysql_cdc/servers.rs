@@ -1,7 +1,5 @@
 //! Servers with their default settings, and servers that restart, lose their log, or are replaced.
 
-use std::process::Command;
-
 use flott_connector_kit::Proxy;
 
 use super::job::{self, COLUMNS, fails, following, mirrors};
@@ -69,25 +67,18 @@ fn outlives_a_crash_and_names_a_purge(server: &Own) {
 fn a_server_that_is_set_back_is_refused_although_it_has_used_the_gtids_again() {
     for server in [Product::Mysql, Product::Mariadb].into_iter().filter_map(|product| product.own("")) {
         let (database, backup) = (server.database(), tempfile::tempdir().unwrap());
-        let offline = |command: &str| {
-            server.stop();
-            let paths = [server.data(), backup.path().join("data")];
-            assert!(Command::new("sh").args(["-ec", command, "sh"]).args(paths).status().unwrap().success());
-            server.start();
-        };
-        let restore = r#"rm -r "$1"; cp -a "$2" "$1""#;
         let mut job = following(&database, "");
-        offline(r#"cp -a "$1" "$2""#);
+        server.back_up(backup.path());
         // This restore loses nothing.
         (0..2).for_each(|_| job.wait_for_checkpoint());
         job.kill();
-        offline(restore);
+        server.set_back(backup.path());
         database.run("INSERT INTO t VALUES (2, 'lost')");
         job.restore();
         job.wait_for("+I[2, lost]");
         job.wait_for_checkpoint();
         job.kill();
-        offline(restore);
+        server.set_back(backup.path());
         database.run("INSERT INTO t VALUES (3, 'skipped'); INSERT INTO t VALUES (4, 'new')");
         job.restore();
         fails(&mut job, &["has lost transactions that the job has read"]);

@@ -5,6 +5,7 @@
 
 mod changes;
 mod connector;
+mod history;
 mod moves;
 mod names;
 mod options;

@@ -24,13 +24,20 @@ pub struct Progress {
     pub scans: BTreeMap<String, BTreeMap<String, Copying>>,
     /// For each scan, its options `database` and `collection`. A restore reads the collections that it adds to them.
     pub selections: BTreeMap<String, (String, String)>,
+    /// The time of the last change of a document in these selections. A server that lacks it was set back.
+    pub last_change: Option<Time>,
     /// Whether no transaction is read in part. After a restore only the stream can tell.
     #[serde(skip)]
     pub is_between_transactions: bool,
 }
 
 impl flott_cdc::Progress for Progress {
-    const VERSION: u8 = 1;
+    const VERSION: u8 = 2;
+
+    /// Version 1 lacks the last change.
+    fn upgrade(version: u8, bytes: &[u8]) -> Option<Self> {
+        (version == 1).then(|| flott_cdc::decode_progress(&[&[2], bytes, &[0]].concat()).ok())?
+    }
 
     fn cut(&self) -> Cut {
         match self.scans.values().flat_map(BTreeMap::values).all(|copy| copy.last == Bound::End) {
@@ -174,7 +181,10 @@ mod tests {
     fn stored_progress_keeps_its_bytes() {
         let frozen = b"\x01\x01\x01\x01\x07\x02\x01\x01s\x01\x03d.c\0\
             \x01\x0e\x0e\0\0\0\x10_id\0\x05\0\0\0\0\x01\x0e\x0e\0\0\0\x10_id\0\x09\0\0\0\0\x02\x01\x01s\x01d\x01c";
-        assert_eq!(encode_progress(&sample()).unwrap(), frozen);
         assert_eq!(decode_progress::<Progress>(frozen).unwrap(), sample());
+        let (second, now) =
+            ([&[2], &frozen[1..], &[1, 2]].concat(), Progress { last_change: Some(2), ..sample() });
+        assert_eq!(encode_progress(&now).unwrap(), second);
+        assert_eq!(decode_progress::<Progress>(&second).unwrap(), now);
     }
 }

@@ -11,8 +11,8 @@ use super::changes::Changes;
 use super::moves::Moves;
 use super::options::MongoDb;
 use super::progress::{Bound, Position, Progress, Time};
-use super::start;
-use super::stream::{self, Event, answered_at, position_after, timestamp};
+use super::stream::{self, Event, Reading, answered_at, position_after, timestamp};
+use super::{history, start};
 use crate::client::{Connection, Cursor, documents, set};
 use crate::read::{Id, Range, projection};
 
@@ -42,7 +42,7 @@ struct Session<'a> {
     capture: &'a Capture<MongoDb>,
     connection: Connection,
     server: start::Abilities,
-    /// As it was sent.
+    /// As it was sent, but its last change may be ahead.
     progress: Progress,
     changes: Changes<'a>,
     stream: Option<Cursor>,
@@ -60,6 +60,9 @@ impl<'a> Session<'a> {
             Connection::open(server, &format!("MongoDB at {}", server.hosts), capture.output.stop())?;
         let server = start::prepare(capture, &connection)?;
         let (progress, changes) = (capture.output.progress(), Changes::new(capture));
+        if let Some(change) = progress.last_change {
+            history::check(&connection, &capture.settings, server.splits_events, change)?;
+        }
         let transaction = (!progress.is_between_transactions).then(|| progress.time());
         let (stream, fragments, last_transaction) = (None, None, transaction.map(|_| Instant::now()));
         Ok(Session {
@@ -109,10 +112,10 @@ impl<'a> Session<'a> {
     }
 
     fn move_to(&mut self, position: Position) -> Result<()> {
-        let is_between = self.transaction.is_none();
+        let (is_between, last_change) = (self.transaction.is_none(), self.progress.last_change);
         self.send(move |progress| {
             progress.move_to(&position);
-            progress.is_between_transactions = is_between;
+            (progress.is_between_transactions, progress.last_change) = (is_between, last_change);
         })
     }
 
@@ -135,13 +138,10 @@ impl<'a> Session<'a> {
             Some(stream) => stream,
             None => {
                 self.fragments = None;
-                let opened = stream::open(
-                    &self.connection,
-                    &self.capture.settings,
-                    position,
-                    self.server.splits_events,
-                    wait,
-                )?;
+                let settings = &self.capture.settings;
+                let reading =
+                    Reading { splits_events: self.server.splits_events, batch: settings[0].batch, wait };
+                let opened = stream::open(&self.connection, settings, position, reading)?;
                 self.stream.insert(opened)
             }
         };
@@ -193,6 +193,9 @@ impl<'a> Session<'a> {
         self.changes.event(&event, &self.progress)?;
         event.token.clone_into(position.token.get_or_insert_default());
         position.time = position.time.max(event.time);
+        if event.key.is_some() {
+            self.progress.last_change = Some(event.time);
+        }
         Ok(())
     }
 

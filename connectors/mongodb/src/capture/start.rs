@@ -79,6 +79,7 @@ pub fn prepare(capture: &Capture<MongoDb>, connection: &Connection) -> Result<Ab
     let start = given.or(now).filter(|_| follows).map(|time| Position { token: None, time });
     let is_new = known.position.is_none() && follows;
     next.is_between_transactions = is_new || known.is_between_transactions;
+    next.last_change = known.last_change.filter(|_| known.selections == next.selections);
     next.position = known.position.or(start);
     capture.output.advance(move |progress| progress.clone_from(&next))?;
     if is_new && given.is_none() {

@@ -7,7 +7,7 @@ use mongodb::bson::{Bson, Document, RawBsonRef, RawDocument, RawDocumentBuf, Tim
 
 use super::options::Settings;
 use super::progress::{Position, Time};
-use crate::client::{Connection, Cursor, malformed, set};
+use crate::client::{Connection, Cursor, Fault, malformed, set};
 
 pub fn time_of(timestamp: Timestamp) -> Time {
     Time::from(timestamp.time) << 32 | Time::from(timestamp.increment)
@@ -23,15 +23,22 @@ pub fn answered_at(answer: &RawDocument) -> Option<Time> {
     answer.get_timestamp("operationTime").or_else(|_| of_cluster()).ok().map(time_of)
 }
 
+/// How a stream is read.
+#[derive(Clone, Copy)]
+pub struct Reading {
+    pub splits_events: bool,
+    pub batch: u32,
+    pub wait: Duration,
+}
+
 /// Opens the narrowest stream that has the changes of all tables, since a wider one needs more rights.
 pub fn open(
     connection: &Connection,
     tables: &[Settings],
     position: &Position,
-    splits_events: bool,
-    wait: Duration,
-) -> Result<Cursor> {
-    let Settings { selection, is_full, batch, .. } = &tables[0];
+    Reading { splits_events, batch, wait }: Reading,
+) -> Result<Cursor, Fault> {
+    let Settings { selection, is_full, .. } = &tables[0];
     let is_shared = |name: &&str| tables.iter().all(|table| table.selection.collection() == Some(name));
     let collection = selection.database().and(selection.collection()).filter(is_shared);
     let mut stage = match is_full {
@@ -54,9 +61,9 @@ pub fn open(
     let command = doc! {
         "aggregate": collection.map_or(Bson::Int32(1), Bson::from),
         "pipeline": pipeline,
-        "cursor": { "batchSize": i64::from(*batch) },
+        "cursor": { "batchSize": i64::from(batch) },
     };
-    Ok(connection.cursor(selection.database().unwrap_or("admin"), &command, *batch, Some(wait))?)
+    connection.cursor(selection.database().unwrap_or("admin"), &command, batch, Some(wait))
 }
 
 /// The position after all events of an answer. It moves also while the collections are idle.
