@@ -8,6 +8,7 @@
 
 mod applier;
 mod board;
+mod departures;
 mod events;
 mod readers;
 mod schema;
