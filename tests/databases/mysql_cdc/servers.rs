@@ -82,6 +82,8 @@ fn a_server_that_is_set_back_is_refused_although_it_has_used_the_gtids_again() {
         database.run("INSERT INTO t VALUES (3, 'skipped'); INSERT INTO t VALUES (4, 'new')");
         job.restore();
         fails(&mut job, &["has lost transactions that the job has read"]);
+        job.restore_as(&job::text(&database, COLUMNS, ", 'scan.accept-restored-server' = 'true'"));
+        job.wait_for("+I[4, new]");
     }
 }
 

@@ -71,6 +71,7 @@ impl Database for MySql {
             "How long the first rows wait for a checkpoint to begin. They then wait until one completes.",
         )
         .default("12 s"),
+        OptionSpec::new("scan.accept-restored-server", "Goes on after the restore of a backup, since all lost transactions were replayed with their GTIDs. Remove it after a checkpoint.").default("false"),
         OptionSpec::new(CHUNK_COLUMN, "A `NOT NULL` column that divides a table without a key into chunks."),
         OptionSpec::ignored("server-id"),
         OptionSpec::ignored("heartbeat.interval"),
@@ -112,6 +113,7 @@ impl Database for MySql {
             zero_dates: driver::zero_dates(&url)?.unwrap_or(ZeroDates::Null),
             chunk_column: options.text(CHUNK_COLUMN).map(|name| name.trim_matches(['`', ' ']).into()),
             checkpoint_wait: options.duration("scan.startup.checkpoint-wait")?.unwrap_or_default(),
+            accepts_restored_server: options.flag("scan.accept-restored-server")?,
             start: start(options)?,
             url,
         })

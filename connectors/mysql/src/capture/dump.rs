@@ -11,7 +11,6 @@ use mysql_common::constants::Command;
 
 use super::binlog::event::{self, Event, Header};
 use super::binlog::gtid::GtidSet;
-use super::history;
 use super::progress::{Position, Sent, TransactionId};
 use super::server::Server;
 use crate::client::Connection;
@@ -93,9 +92,6 @@ impl Dump {
             if !gtids.includes(&server.gtids("gtid_purged")?) {
                 return Err(gone(server.name(), &format!("the GTIDs '{gtids}'")));
             }
-        }
-        if is_same && !position.file.is_empty() {
-            history::check(server, position, &gtids, stop)?;
         }
         *position = Position { gtids: Some(gtids), ..server.at("", 0) };
         Dump::open(server, position, true, stop)

@@ -26,14 +26,26 @@ pub fn head(server: &Server, file: &Position, stop: &Stop) -> Result<(u32, Optio
     Ok((seconds, earlier))
 }
 
-/// `position` is one of this server, and follows the transactions that were `read`.
-pub fn check(server: &mut Server, position: &Position, read: &GtidSet, stop: &Stop) -> Result<()> {
-    match is_set_back(server, position, read, stop) {
+/// Fails if the GTIDs up to `position` may have another meaning by now.
+pub fn check(server: &mut Server, position: &Position, stop: &Stop) -> Result<()> {
+    let Some(read) =
+        position.gtids.as_ref().filter(|_| server.has_gtids() && position.server == server.identity)
+    else {
+        return Ok(());
+    };
+    // A replica that catches up gets the same transactions again.
+    let own = read.issued_by(&server.identity);
+    if own.is_empty() {
+        return Ok(());
+    }
+    match is_set_back(server, position, &own, stop) {
         Ok(true) => Err(Error::configuration(format!(
             "{} has lost transactions that the job has read, up to {position}, as by the restore of a backup",
             server.name()
         ))
-        .with_remedy(START_ANEW)),
+        .with_remedy(format!(
+            "{START_ANEW}; if all were replayed from its log, set 'scan.accept-restored-server'"
+        ))),
         // A file was purged meanwhile. The GTIDs tell whether that matters.
         Err(error) if error.subject() == Some(flott_cdc::LOST_LOG) => Ok(()),
         other => other.map(drop),

@@ -19,6 +19,7 @@ pub struct Settings {
     pub zero_dates: ZeroDates,
     pub chunk_column: Option<String>,
     pub checkpoint_wait: Duration,
+    pub accepts_restored_server: bool,
     pub start: Start,
 }
 

@@ -11,7 +11,7 @@ use super::dump::Dump;
 use super::log::Log;
 use super::options::MySql;
 use super::server::Server;
-use super::{snapshot, start};
+use super::{history, snapshot, start};
 
 const CHECKPOINT_POLL: Duration = Duration::from_millis(10);
 const SLOW_CHECKPOINT: Duration = Duration::from_secs(30);
@@ -80,8 +80,13 @@ fn await_checkpoint(capture: &Capture<MySql>) -> Result<()> {
 fn session(capture: &Capture<MySql>) -> Result<()> {
     let mut server = Server::open(&capture.settings[0].login)?;
     let mut progress = capture.output.progress();
+    let stored = progress
+        .position
+        .clone()
+        .filter(|_| !capture.settings.iter().any(|table| table.accepts_restored_server));
     let follow = |position| Dump::follow(&mut server, position, &progress.sent, capture.output.stop());
     let mut dump = progress.position.as_mut().map(follow).transpose()?;
+    stored.iter().try_for_each(|position| history::check(&mut server, position, capture.output.stop()))?;
     let mut log = Log::new(capture, server, progress)?;
     snapshot::run(&mut log, dump.as_mut())?;
     let Some(dump) = &mut dump else { return Ok(()) };

@@ -92,6 +92,14 @@ impl GtidSet {
         Some(())
     }
 
+    /// Those that the server with this UUID, or in MariaDB this id, has issued.
+    pub fn issued_by(&self, server: &str) -> GtidSet {
+        let mut own = self.clone();
+        own.origins.retain(|origin, _| uuid_text(&origin.0) == server);
+        own.domains.retain(|_, (id, _)| id.to_string() == server);
+        own
+    }
+
     pub fn includes(&self, other: &GtidSet) -> bool {
         let has = |origin, (start, end): (u64, u64)| {
             let ranges = self.origins.get(origin).map_or(&[][..], Vec::as_slice);
@@ -175,6 +183,14 @@ mod tests {
 
     fn set(text: &str) -> GtidSet {
         GtidSet::parse(&text.replace('A', A).replace('B', B)).unwrap()
+    }
+
+    #[test]
+    fn a_replica_has_issued_none_of_its_sources_transactions() {
+        let (own, other) = ("3e11fa47-71ca-11e1-9e33-c80aa9429562", "4e11fa47-71ca-11e1-9e33-c80aa9429562");
+        let set = |text: &str| GtidSet::parse(text).unwrap();
+        assert_eq!(set(&format!("{own}:1-5,{other}:1-9")).issued_by(own), set(&format!("{own}:1-5")));
+        assert_eq!(set("0-1-5,1-2-7").issued_by("2"), set("1-2-7"));
     }
 
     #[test]
