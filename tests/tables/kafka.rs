@@ -1,6 +1,6 @@
 //! Kafka tables, with a real broker and registry.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use arrow_array::cast::AsArray;
@@ -218,6 +218,16 @@ fn the_changes_of_a_key_share_a_partition() {
 }
 
 #[test]
+fn a_placeholder_in_a_column_that_is_not_read_skips_no_update() {
+    let Some(broker) = broker() else { return };
+    let (name, table) = topic(broker, "kafka", 1, &PAIR);
+    let mut table = table.with("format=debezium-json debezium-json.ignore-parse-errors=true");
+    table.0.primary_key = vec![0];
+    broker.send(&name, 0, [r#"{"op":"u","after":{"id":1,"name":"__debezium_unavailable_value"}}"#]);
+    assert_eq!([table.read_only(vec![vec![0]]).unwrap().len(), table.read().unwrap().len()], [1, 0]);
+}
+
+#[test]
 fn a_tombstone_stands_for_a_delete_that_was_compacted() {
     let Some(broker) = broker() else { return };
     let name = broker.topic("compacted", 1);
@@ -234,30 +244,50 @@ fn a_tombstone_stands_for_a_delete_that_was_compacted() {
     let schema =
         r#"{"type":"struct","fields":[{"type":"int32","optional":false,"field":"id"}],"name":"t.Key"}"#;
     let wrapped = format!(r#"{{"schema":{schema},"payload":{{"id":2}}}}"#);
-    for key in [r#"{"id":0}"#, r#"{"id":1}"#, &wrapped, r#"{"other":3}"#, r#"Struct{"id"=4}"#, r#"{"id":9}"#]
-    {
+    for key in [
+        r#"{"id":0}"#,
+        r#"{"schema":null,"payload":{"id":1}}"#,
+        &wrapped,
+        r#"{"other":3}"#,
+        r#"Struct{"id"=4}"#,
+        r#"{"id":9}"#,
+    ] {
         send(key, None);
     }
     producer.flush(Duration::from_secs(60)).unwrap();
-    for (setting, sum) in [
-        ("whole-rows' = 'false", "11000"),
-        ("events-duplicate' = 'true", "11000"),
-        ("whole-rows' = 'true", "11110"),
-    ] {
+    let run = |setting: &str, copy: &str, query: &str| {
         let script = format!(
-            "SET 'table.exec.source.cdc-{setting}'; SET 'execution.runtime-mode' = 'streaming';
+            "SET 'execution.runtime-mode' = 'streaming'; SET 'parallelism.default' = '1'; {setting}
              CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, v INT NOT NULL, `at` TIMESTAMP(3), WATERMARK FOR `at` AS `at`)
-             WITH ('connector' = 'kafka', 'topic' = '{name}', 'properties.bootstrap.servers' = '{}', 'format' = 'debezium-json',
+             WITH ('connector' = 'kafka', 'topic' = '{name}', 'properties.bootstrap.servers' = '{0}', 'format' = 'debezium-json',
                'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'latest-offset');
-             CREATE TABLE p (v INT, `at` TIMESTAMP(3)) WITH ('connector' = 'print');
-             INSERT INTO p SELECT SUM(v), MAX(`at`) FROM t",
+             CREATE TABLE copy (id INT PRIMARY KEY NOT ENFORCED, v INT)
+             WITH ('connector' = 'upsert-kafka', 'topic' = '{copy}', 'properties.bootstrap.servers' = '{0}', 'key.format' = 'csv', 'value.format' = 'csv');
+             CREATE TABLE p (v BIGINT, `at` TIMESTAMP(3)) WITH ('connector' = 'print');
+             INSERT INTO {query}",
             broker.address
         );
-        let printed = crate::servers::sql::run_sql(&script).succeeded();
-        assert!(
-            printed.lines().rfind(|line| line.contains('[')).unwrap().contains(&format!("[{sum},")),
-            "{setting}: {printed}"
+        crate::servers::sql::run_sql(&script).succeeded()
+    };
+    for (setting, total) in [
+        ("", "11002"),
+        ("SET 'table.exec.source.cdc-events-duplicate' = 'true';", "11002"),
+        ("SET 'table.exec.source.cdc-whole-rows' = 'true';", "11114"),
+        ("SET 'table.exec.state.ttl' = '1 d';", "11114"),
+    ] {
+        let printed = run(setting, "none", "p SELECT SUM(v) + COUNT(*), MAX(`at`) FROM t");
+        let last = printed.lines().rfind(|line| line.contains('[')).unwrap();
+        assert!(last.contains(&format!("[{total},")), "{setting}: {printed}");
+    }
+    let printed = run("", "none", "p SELECT v, `at` FROM t");
+    assert!(!printed.contains("null"), "{printed}");
+    for filter in ["", "WHERE v > 0"] {
+        let copy = broker.topic("copy", 1);
+        run("", &copy, &format!("copy SELECT id, v FROM t {filter}"));
+        let rows = BTreeMap::from_iter(
+            broker.stored(&copy, "read_committed").into_iter().map(|one| (one.key, one.value)),
         );
+        assert_eq!(Vec::from_iter(rows.into_values().flatten()), ["3,1000", "4,10000"], "{filter}");
     }
 }
 

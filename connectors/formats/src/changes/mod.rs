@@ -6,6 +6,7 @@ mod envelope;
 mod metadata;
 mod values;
 
+use flott_connectors::OnBadRecord;
 use flott_connectors::bad_record::Undecodable;
 use flott_connectors::change::Operation;
 pub use flott_connectors::change::untyped::Tool;
@@ -34,6 +35,9 @@ pub struct Changes {
     pub wanted: Vec<Metadata>,
     /// Made from them at the first message.
     finder: Option<Box<Finder>>,
+    /// The columns that must have no placeholder. `None` for all that are decoded.
+    #[doc(hidden)]
+    pub read: Option<Vec<String>>,
     tool: Tool,
     events: Events,
     zone: ZoneId,
@@ -42,7 +46,7 @@ pub struct Changes {
     /// What is written around an inserted row, and around a deleted one.
     frames: [(&'static str, &'static str); 2],
     /// What the names of the database and the table must match.
-    filters: [Option<Regex>; 2],
+    filters: Box<[Option<Regex>; 2]>,
     /// Set for Debezium.
     envelope: Option<Box<Envelope>>,
     /// Set for the other tools.
@@ -93,12 +97,14 @@ impl Changes {
             json: super::json::declared(format)?,
             wanted: Vec::new(),
             finder: None,
+            // Such a table decodes also the columns that no query reads.
+            read: (format.on_bad_record()? != OnBadRecord::Fail).then(Vec::new),
             tool,
             events,
             zone: format.zone,
             is_keyed: format.is_keyed,
             frames,
-            filters,
+            filters: filters.into(),
             quick: envelope.is_none().then(Box::default),
             envelope,
         })
@@ -146,8 +152,20 @@ impl Changes {
         rows: &mut Rows,
         is_quick: bool,
     ) -> Result<(), String> {
-        let Changes { json, wanted, finder, tool, events, zone, is_keyed, filters, envelope, quick, .. } =
-            self;
+        let Changes {
+            json,
+            wanted,
+            finder,
+            tool,
+            events,
+            zone,
+            is_keyed,
+            filters,
+            envelope,
+            quick,
+            read,
+            ..
+        } = self;
         let quick = quick.as_deref_mut().filter(|_| is_quick);
         let (outline, mut images) = quick.map(|(outline, images)| (outline, images)).unzip();
         let event = events.read_by(message, &mut Outlined(outline, json));
@@ -169,13 +187,9 @@ impl Changes {
             if !images.as_mut().is_some_and(|images| images.read(json, row, rows)) {
                 values::read_row(json, *tool, row, &mut rows.row).map_err(Undecodable)?;
             }
-            if lacks_before
-                && let Some(at) =
-                    rows.row.children.iter().position(|column| column.ends_with_long(UNAVAILABLE))
-            {
+            if lacks_before && let Some(name) = unavailable(rows, read.as_deref()) {
                 return Err(Undecodable(format!(
-                    "the update lacks the long value of `{}`; give the table REPLICA IDENTITY FULL, or leave that column out of the query",
-                    rows.row.names[at]
+                    "the update lacks the long value of `{name}`; give the table REPLICA IDENTITY FULL, or leave that column out of the query"
                 )));
             }
             if let Some(found) = &found {
@@ -212,6 +226,17 @@ impl Changes {
         self.json.encode(cells, row, out);
         out.push_str(end);
     }
+}
+
+/// A column that is `read`, and has the placeholder in its last row.
+fn unavailable<'a>(rows: &'a Rows, read: Option<&[String]>) -> Option<&'a String> {
+    let placeholders = rows
+        .row
+        .names
+        .iter()
+        .zip(&rows.row.children)
+        .filter(|(_, column)| column.ends_with_long(UNAVAILABLE));
+    placeholders.map(|(name, _)| name).find(|name| read.is_none_or(|read| read.contains(name)))
 }
 
 /// Declares the decimals in a column as bytes with their type's scale.

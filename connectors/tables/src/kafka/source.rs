@@ -73,6 +73,10 @@ impl Scan for Reading {
     fn build(&self, env: &StreamEnv, request: ScanRequest) -> Result<ChangeStream> {
         let (table, mut format) = (&self.table, self.clone());
         format.table.info.columns = to_decode(&table.info.columns, &request.needed, &table.on_bad_record);
+        if let Format::Changes(changes) = &mut format.table.value.format {
+            let read = request.needed.iter().filter_map(|path| table.info.columns.get(*path.first()?));
+            changes.read = Some(read.map(|column| column.name.clone()).collect());
+        }
         // Which messages are skipped must not depend on the columns that a query reads.
         for at in table.key.iter().filter(|_| table.skips_bad_keys).flat_map(|key| &key.positions) {
             format.table.info.columns[*at] = table.info.columns[*at].clone();

@@ -35,6 +35,9 @@ impl Tombstones {
         {
             return None;
         }
+        if let Some(payload) = key.strip_prefix(r#"{"schema":null,"payload":"#) {
+            return Some(format!(r#"{{"op":"d","before":{payload}"#));
+        }
         Some(match key.strip_prefix(r#"{"schema":{"#).and_then(|rest| rest.split_once(r#","payload":"#)) {
             Some((schema, payload)) => format!(
                 r#"{{"schema":{{"type":"struct","fields":[{{"field":"before",{schema}]}},"payload":{{"op":"d","before":{payload}}}"#

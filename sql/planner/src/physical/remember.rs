@@ -19,6 +19,7 @@ use flott_types::Type;
 use flott_types::connector::Changelog;
 
 use super::node::{Node, Step};
+use super::operator::Operator;
 use super::plan::Plan;
 use super::stateless::{Calc, Evaluator, NoGaps};
 use crate::exprs::{ExprExt, columns, intern};
@@ -122,6 +123,28 @@ impl Plan {
             is_accumulated |= is_reader && has_state;
         }
         (self.roots.iter().any(|root| reached[*root]), is_accumulated)
+    }
+
+    /// Whether a scan may emit a delete with only its key, also of a row that the job has never read.
+    pub(super) fn takes_any_key(&self, scan: usize) -> bool {
+        let node = &self.nodes[scan].0;
+        match node.remembers {
+            true => self.destinations(scan).1 && node.ttl(&self.settings).of(0).is_none(),
+            false => {
+                node.changelog == Changelog::Upsert
+                    || !self.settings.trusts_whole_rows && self.is_stored_by_key(scan)
+            }
+        }
+    }
+
+    /// Whether the rows of a node only go to operators that find them by their key.
+    fn is_stored_by_key(&self, at: usize) -> bool {
+        let finds = |(at, reader): (usize, &Node)| match &reader.step {
+            Step::Calc { .. } => self.is_stored_by_key(at),
+            Step::Stateful { spec: Operator::Convert { spec, .. }, .. } => spec.is_by_key,
+            _ => false,
+        };
+        !self.roots.contains(&at) && self.readers(at).all(finds)
     }
 
     /// Completes the retractions of a scan, of which the `needed` paths are read.

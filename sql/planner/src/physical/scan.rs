@@ -47,8 +47,8 @@ impl<'a> Scans<'a> {
             let ordered = ordered.or_else(|| source.scan.copied_by_key().filter(|_| plan.only_copies(at)));
             let at_once = is_at_once.then(|| ordered.as_deref().unwrap_or(&*source.scan).written_at_once());
             let ordered = at_once.flatten().or(ordered);
-            let finds_rows_by_key = node.remembers || node.changelog == Changelog::Upsert;
-            let ordered = ordered.or_else(|| source.scan.deleting_by_key().filter(|_| finds_rows_by_key));
+            let ordered =
+                ordered.or_else(|| source.scan.deleting_by_key().filter(|_| plan.takes_any_key(at)));
             adapted.extend(ordered.map(|scan| source.with_scan(scan)).or(pruned).map(|source| (at, source)));
             sources.insert(at, &**source);
         }

@@ -219,7 +219,7 @@ impl Comparison<'_> {
             && self.copies_other_rows(at, other)
         {
             mapping.note = format!(
-                "its filter has changed, so it lacks earlier rows that pass now, and keeps those that do not, even if they are deleted; for right results {START_ANEW}"
+                "its filter has changed; if other rows pass now, the table lacks earlier ones, and keeps those that no longer pass; for right results then {START_ANEW}"
             );
         }
         mapping
@@ -251,7 +251,7 @@ impl Comparison<'_> {
             let (now, before) = (self.new.node(scan), self.old.node(self.pairs[scan]?));
             now.names.iter().zip(&now.types).zip(&self.new.shapes[scan].columns).find_map(|((name, new), term)| {
                 let old = &before.types[before.names.iter().position(|other| other == name)?];
-                (!keeps_values(old, new) && is_read(*term)).then(|| format!("`{name}` was read as {old}, so as {new} it would retract values that were never added"))
+                (!keeps_values(old, new) && is_read(*term)).then(|| format!("`{name}` was read as {old}, so as {new} it may retract values that were never added"))
             })
         })
     }
