@@ -216,14 +216,15 @@ fn the_job_of_the_book_runs() {
 fn an_update_that_renames_one_field_of_hmset_keeps_the_others() {
     let Some(redis) = redis::start("") else { return };
     run_sql(&format!(
-        "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '200',
-           'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '80');
+        "SET 'parallelism.default' = '4';
+         CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '200000',
+           'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '80000');
          {} INSERT INTO h SELECT 'k' || CAST(n % 8 AS STRING), 'name', 'ann', 'f' || CAST(COUNT(*) AS STRING), 1
            FROM numbers GROUP BY n % 8",
         table(&redis, "h (k STRING, f STRING, v STRING, g STRING, w INT)", "'command' = 'hmset'")
     ))
     .succeeded();
     for key in 0..8 {
-        assert_eq!(redis.show(&format!("HLEN k{key}\nHMGET k{key} name f10")), r#"2 ["ann","1"]"#);
+        assert_eq!(redis.show(&format!("HLEN k{key}\nHMGET k{key} name f10000")), r#"2 ["ann","1"]"#);
     }
 }

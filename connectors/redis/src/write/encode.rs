@@ -1,11 +1,11 @@
 //! The commands of one change. It does no I/O and reads no clock.
 
 use flott_connector_base::columns::Cells;
-use flott_connector_base::write::collisions::{Act, RecentKeys};
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::RowKind;
 
 use super::expiry::{Expiry, Words};
+use super::owners::{Field, Owners};
 use crate::client::Pipeline;
 use crate::layout::{Effect, Holds, Layout, Part, Role, SEPARATOR};
 use crate::values::Codec;
@@ -42,21 +42,14 @@ pub struct Encoder {
     expiry: Option<Words>,
     key: Vec<u8>,
     word: Vec<u8>,
-    pub fields: Fields,
-}
-
-/// For `hmset`, the row that has last set each field. The rest are buffers.
-#[derive(Default)]
-pub struct Fields {
-    owners: RecentKeys,
-    own: Vec<u8>,
-    ends: Vec<usize>,
-    field: Vec<u8>,
+    pub owners: Owners,
+    fields: Vec<Field>,
 }
 
 impl Encoder {
     pub fn new(encoding: Encoding) -> Self {
-        Encoder { encoding, expiry: None, key: Vec::new(), word: Vec::new(), fields: Fields::default() }
+        let (key, word, owners, fields) = Default::default();
+        Encoder { encoding, expiry: None, key, word, owners, fields }
     }
 
     pub fn set_time(&mut self, now_ms: i64) {
@@ -80,11 +73,10 @@ impl Encoder {
         let (key, has_no_value) =
             (&self.key[..], layout.part(Role::Value).is_some_and(|value| row.is_null(value)));
         match (command.effect, command.holds) {
-            (Effect::Put, Holds::Pairs) => {
-                let taken = row.claim_fields(key, retracts, &mut self.fields)?;
-                row.hash(key, retracts, &taken, out)?
+            (Effect::Put, Holds::Pairs) if can_retract => {
+                row.pairs(key, retracts, (&mut self.owners, &mut self.fields), out)?
             }
-            (Effect::Put, Holds::Row) => row.hash(key, retracts, &[], out)?,
+            (Effect::Put, Holds::Pairs | Holds::Row) => row.hash(key, retracts, out)?,
             (Effect::Put, _) if has_no_value && *keeps_existing && !retracts => return Ok(()),
             (Effect::Put, _) if retracts || has_no_value => return row.remove(key, out),
             (Effect::Put, Holds::Text) => {
@@ -227,47 +219,52 @@ impl Row<'_> {
         Ok(())
     }
 
-    /// An update that renames one field is a delete and an insert, in any order, and both have the other fields.
-    /// For a delete, returns the columns whose fields another row has set since.
-    fn claim_fields(
+    /// A delete leaves each field as the rows that share it have set it. `fields` is a buffer.
+    fn pairs(
         &mut self,
         key: &[u8],
         retracts: bool,
-        fields: &mut Fields,
-    ) -> Result<Vec<usize>, String> {
-        let (Fields { owners, own, ends, field }, mut taken) = (fields, Vec::new());
-        if Self::values(self.layout).nth(1).is_none() {
-            return Ok(taken);
-        }
-        own.clear();
-        ends.clear();
-        ends.push(0);
+        (owners, fields): (&mut Owners, &mut Vec<Field>),
+        out: &mut Pipeline,
+    ) -> Encoded {
+        fields.clear();
         for at in Self::values(self.layout) {
-            let name = Part::Column(at - 1);
-            let name = self.word(&name)?;
-            own.extend(name.len().to_le_bytes().iter().chain(name));
-            ends.push(own.len());
+            fields.push(owners.field(key, self.word(&Part::Column(at - 1))?));
         }
-        for (at, name) in Self::values(self.layout).zip(ends.windows(2)) {
-            field.clear();
-            field.extend(own[name[0]..name[1]].iter().chain(key));
-            if !owners.admit(field, own, if retracts { Act::Delete } else { Act::TakeOver }) {
-                taken.push(at);
+        let (row, pairs) = (owners.row(fields), Self::values(self.layout).zip(fields.iter().copied()));
+        if !retracts {
+            self.hash(key, false, out)?;
+            for (at, field) in pairs {
+                let value = Part::Column(at);
+                owners.set(field, row, if self.is_null(&value) { None } else { Some(self.word(&value)?) });
+            }
+            return Ok(());
+        }
+        let mut gone = Vec::new();
+        for (at, field) in pairs {
+            match owners.delete(field, row) {
+                Some(value) => {
+                    _ = out.command("HSET", key, 2).word(self.word(&Part::Column(at - 1))?).word(value)
+                }
+                None => gone.push(at),
             }
         }
-        Ok(taken)
+        if !gone.is_empty() {
+            out.command("HDEL", key, gone.len());
+        }
+        gone.into_iter().try_for_each(|at| self.field(at, out))
     }
 
-    /// Sets the fields that have a value, and removes the table's others unless they are `taken`. Fields of other writers stay.
-    fn hash(&mut self, key: &[u8], retracts: bool, taken: &[usize], out: &mut Pipeline) -> Encoded {
+    /// Sets the fields that have a value, and removes the table's others. Fields of other writers stay.
+    fn hash(&mut self, key: &[u8], retracts: bool, out: &mut Pipeline) -> Encoded {
         let present = if retracts { 0 } else { self.count_values() };
         if present > 0 {
             self.add_values(out.command("HSET", key, 2 * present))?;
         }
-        let absent = Self::values(self.layout).count() - present - taken.len();
+        let absent = Self::values(self.layout).count() - present;
         if absent > 0 {
             out.command("HDEL", key, absent);
-            for at in Self::values(self.layout).filter(|at| !taken.contains(at)) {
+            for at in Self::values(self.layout) {
                 if retracts || self.is_null(&Part::Column(at)) {
                     self.field(at, out)?;
                 }
@@ -302,20 +299,22 @@ mod tests {
     use crate::connector::tests::table;
     use crate::options::GROUPS;
 
+    fn encoder(options: &str, columns: usize) -> Encoder {
+        let table = table(columns, &[], options);
+        let options = Options::declared(&table.options, GROUPS.into()).unwrap();
+        let mut encoder = Encoder::new(super::super::plan::encoding(&table, &options).unwrap());
+        encoder.set_time(0);
+        encoder
+    }
+
     /// The commands for a row such as `k _ v`, where `_` is null.
-    fn commands(options: &str, kind: RowKind, row: &str) -> String {
+    fn commands(encoder: &mut Encoder, kind: RowKind, row: &str) -> String {
         let array = |value| {
             Arc::new(StringViewArray::from(vec![Some(value).filter(|value| *value != "_")])) as ArrayRef
         };
-        let arrays = Vec::from_iter(row.split(' ').map(array));
-        let table = table(arrays.len(), &[], options);
-        let options = Options::declared(&table.options, GROUPS.into()).unwrap();
-        let (mut encoder, mut out) =
-            (Encoder::new(super::super::plan::encoding(&table, &options).unwrap()), Pipeline::new(false));
-        encoder.set_time(0);
-        if let Err(why) =
-            encoder.row(&mut Cells::of_columns(&table.columns, &arrays).unwrap(), 0, kind, &mut out)
-        {
+        let (arrays, mut out) = (Vec::from_iter(row.split(' ').map(array)), Pipeline::new(false));
+        let mut cells = Cells::of_columns(&encoder.encoding.layout.columns, &arrays).unwrap();
+        if let Err(why) = encoder.row(&mut cells, 0, kind, &mut out) {
             return why;
         }
         let words = |at| {
@@ -359,8 +358,25 @@ mod tests {
                 "DEL k",
             ),
         ] {
-            let found = [RowKind::Insert, RowKind::Delete].map(|kind| commands(options, kind, row));
+            let mut encoder = encoder(options, row.split(' ').count());
+            let found = [RowKind::Insert, RowKind::Delete].map(|kind| commands(&mut encoder, kind, row));
             assert_eq!(found, [insert, delete], "{options}");
+        }
+    }
+
+    #[test]
+    fn an_older_row_that_comes_and_goes_late_leaves_the_shared_field_of_the_newer() {
+        let mut encoder = encoder("command=hmset", 5);
+        for (kind, row, wanted) in [
+            (RowKind::Insert, "k name new f10 1", "HSET k name new f10 1"),
+            (RowKind::Insert, "k name old f9 1", "HSET k name old f9 1"),
+            (RowKind::Delete, "k name _ f9 _", "HSET k name new; HDEL k f9"),
+            // As after a lost answer.
+            (RowKind::Delete, "k name _ f9 _", "HSET k name new; HDEL k f9"),
+            (RowKind::Delete, "other name _ f9 _", "HDEL other name f9"),
+            (RowKind::Delete, "k name _ f10 _", "HDEL k name f10"),
+        ] {
+            assert_eq!(commands(&mut encoder, kind, row), wanted);
         }
     }
 }

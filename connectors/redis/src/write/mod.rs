@@ -2,6 +2,7 @@
 
 mod encode;
 mod expiry;
+mod owners;
 mod plan;
 mod send;
 

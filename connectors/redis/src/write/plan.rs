@@ -97,7 +97,6 @@ impl RedisWrite {
             replicas: options.number("sink.wait-replicas", 0, 1000)?.unwrap_or(0),
             encoding,
             name: None,
-            fields: None,
         };
         let (sink, on_bad_row) =
             (UpsertSink::new(Arc::new(target), table.columns.clone(), key), options.on_bad_row("sink")?);

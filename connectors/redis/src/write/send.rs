@@ -1,6 +1,7 @@
 //! Sends the rows of a request as one pipeline, and sorts its answers.
 
-use std::sync::{Arc, Mutex};
+use std::cell::Cell;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flott_connector_base::columns::Cells;
@@ -9,14 +10,19 @@ use flott_connector_base::write::fence::task_id;
 use flott_connector_base::write::{Destination, Refused, WriteClient};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
-use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
-use super::encode::{Encoder, Encoding, Fields};
+use super::encode::{Encoder, Encoding};
+use super::owners::Owners;
 use crate::client::{Client, Pipeline, Server, Writer};
 
 /// The server gets so many rows at a time while the others are encoded.
 const ROWS_AHEAD: usize = 512;
+
+thread_local! {
+    /// What the writer's last connection knew. Each writer has a thread of its own.
+    static OWNERS: Cell<Owners> = Cell::default();
+}
 
 #[derive(Clone)]
 pub struct Target {
@@ -25,8 +31,6 @@ pub struct Target {
     pub encoding: Encoding,
     /// Of the connections of all attempts of a fenced task.
     pub name: Option<String>,
-    /// What the last connection of a fenced task knew of the fields of `hmset`.
-    pub fields: Option<Arc<Mutex<Fields>>>,
 }
 
 impl Destination for Target {
@@ -35,16 +39,15 @@ impl Destination for Target {
     }
 
     fn of_task(&self, ctx: &OperatorContext) -> Option<Arc<dyn Destination>> {
-        let (name, fields) = (Some(format!("flott-{:032x}", task_id(ctx))), Some(Arc::default()));
-        Some(Arc::new(Target { name, fields, ..self.clone() }))
+        Some(Arc::new(Target { name: Some(format!("flott-{:032x}", task_id(ctx))), ..self.clone() }))
     }
 
     fn connect(&self) -> Result<Box<dyn WriteClient>> {
         let writer = Writer { replicas: self.replicas, name: self.name.clone() };
         let client = Client::connect(self.server.clone(), Some(writer))?;
-        let (mut encoder, fields) = (Encoder::new(self.encoding.clone()), self.fields.clone());
-        fields.iter().for_each(|fields| std::mem::swap(&mut encoder.fields, &mut lock(fields)));
-        Ok(Box::new(Sender { pipeline: Pipeline::new(client.is_cluster()), client, encoder, fields }))
+        let mut encoder = Encoder::new(self.encoding.clone());
+        encoder.owners = OWNERS.take();
+        Ok(Box::new(Sender { pipeline: Pipeline::new(client.is_cluster()), client, encoder }))
     }
 }
 
@@ -52,12 +55,11 @@ struct Sender {
     client: Client,
     pipeline: Pipeline,
     encoder: Encoder,
-    fields: Option<Arc<Mutex<Fields>>>,
 }
 
 impl Drop for Sender {
     fn drop(&mut self) {
-        self.fields.iter().for_each(|fields| std::mem::swap(&mut self.encoder.fields, &mut lock(fields)));
+        OWNERS.set(std::mem::take(&mut self.encoder.owners));
     }
 }
 
