@@ -34,6 +34,56 @@ fn a_swapped_table_and_a_redefined_generated_column_end_the_job() {
 }
 
 #[test]
+fn ddl_that_changes_values_in_passing_ends_the_job() {
+    const LIST: &str = "PARTITION BY LIST (id) (PARTITION p VALUES IN (1, 2))";
+    for db in both() {
+        for (columns, options, ddl, cause) in [
+            ("v INT", LIST, "REORGANIZE PARTITION p INTO (PARTITION p VALUES IN (2))", "by ALTER TABLE"),
+            (
+                "v TIMESTAMP NULL",
+                "",
+                "MODIFY v TIMESTAMP NOT NULL DEFAULT NOW(), ALGORITHM = COPY",
+                "the current time",
+            ),
+            ("v CHAR(5) DEFAULT 'a'", "", "CONVERT TO CHARACTER SET binary", "to binary(5)"),
+            (
+                "d DECIMAL(8, 3) DEFAULT 1.26, e DOUBLE AS (d), v DOUBLE AS (e * 2)",
+                "",
+                "MODIFY d DECIMAL(8, 1)",
+                "from 'e'",
+            ),
+            ("v INT", "", "DROP PRIMARY KEY, ADD CONSTRAINT k PRIMARY KEY (id, v DESC)", "given NOT NULL"),
+        ] {
+            db.run(&format!(
+                "DROP TABLE IF EXISTS t; CREATE TABLE t (id INT PRIMARY KEY, {columns}) {options}; INSERT INTO t (id) VALUES (1)"
+            ));
+            let mut job = start(&db, COLUMNS, "");
+            job.wait_for("+I[1, ");
+            let mode = if ddl.contains("PRIMARY") { "SET sql_mode = '';" } else { "" };
+            db.run(&format!("{mode} ALTER TABLE t {ddl}"));
+            fails(&mut job, &[cause]);
+        }
+    }
+}
+
+#[test]
+fn ddl_beside_a_generated_column_ends_no_job() {
+    for db in both() {
+        db.run(
+            "CREATE TABLE t (id INT, d DECIMAL(8, 1) DEFAULT 1, dd INT, v INT AS (d * 2) STORED, PRIMARY KEY (id));
+             INSERT INTO t (id) VALUES (1)",
+        );
+        let mut job = start(&db, "id INT, v INT", "");
+        job.wait_for("+I[1, 2]");
+        db.run(
+            "SET sql_mode = ''; ALTER TABLE t MODIFY d DECIMAL(10, 3), MODIFY dd TINYINT, DROP PRIMARY KEY, ADD PRIMARY KEY (id);
+             INSERT INTO t (id, d) VALUES (2, 4)",
+        );
+        job.wait_for("+I[2, 8]");
+    }
+}
+
+#[test]
 fn text_has_the_letters_that_the_server_shows() {
     for db in both() {
         db.run("CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20) CHARACTER SET sjis); INSERT INTO t VALUES (1, '9時〜17時')");

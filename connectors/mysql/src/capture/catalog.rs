@@ -116,6 +116,28 @@ pub fn columns(server: &mut Server, name: &TableName) -> Result<Vec<Current>> {
     Ok(rows.iter().map(column).collect())
 }
 
+pub struct Generated {
+    pub name: String,
+    pub is_text: bool,
+    pub inputs: Vec<String>,
+}
+
+/// In the table's order.
+pub fn generated(server: &mut Server, name: &TableName) -> Result<Vec<Generated>> {
+    let rows = server.connection.query(&format!(
+        "SELECT COLUMN_NAME, CHARACTER_SET_NAME, GENERATION_EXPRESSION FROM information_schema.COLUMNS \
+         WHERE {} AND GENERATION_EXPRESSION <> '' ORDER BY ORDINAL_POSITION",
+        name.condition()
+    ))?;
+    // MySQL escapes the quotes of literals there, so only the backticks of names can be relied on.
+    let column = |row: &crate::client::TextRow| Generated {
+        name: row.text(0).into(),
+        is_text: row.get(1).is_some(),
+        inputs: row.text(2).split('`').map(String::from).collect(),
+    };
+    Ok(rows.iter().map(column).collect())
+}
+
 /// Gives tables the layouts of the catalog, unless the log after the progress' position rearranges them.
 pub fn learn(server: &mut Server, progress: &mut Progress, names: Vec<TableName>, stop: &Stop) -> Result<()> {
     let Some(position) = progress.position.clone().filter(|_| !names.is_empty()) else { return Ok(()) };

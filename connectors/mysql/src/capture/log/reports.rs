@@ -53,11 +53,12 @@ impl Log<'_> {
                             .into_iter()
                             .for_each(|name| self.doubt(name, "it has exchanged a partition")),
                         // A key may have changed too.
-                        Alteration::Change { .. } | Alteration::Charset { .. } | Alteration::Unknown => {
-                            rewrite(alteration, layout, is_lenient)
-                                .iter()
-                                .for_each(|cause| self.doubt(name, cause))
-                        }
+                        Alteration::Change { .. }
+                        | Alteration::Charset { .. }
+                        | Alteration::AddsPrimaryKey(_)
+                        | Alteration::Unknown => rewrite(alteration, layout, is_lenient)
+                            .iter()
+                            .for_each(|cause| self.doubt(name, cause)),
                         _ => rewrite(alteration, layout, is_lenient)
                             .into_iter()
                             .for_each(|cause| self.report(name, Event::Rewritten(cause))),
@@ -82,13 +83,20 @@ fn rewrite(alteration: &Alteration, layout: Option<&Layout>, is_lenient: bool) -
                 .and_then(|layout| layout.column(old))
                 .zip(after.as_ref().and_then(|new| new.column(old)));
             let keeps_values = versions.is_some_and(|(old, new)| {
-                let is_renumbered = (old.counts, new.counts) == (Some(false), Some(true));
                 // A target may hold the text of a value, or something that is computed from it.
                 let keeps_text = old.widens_to(new) && !old.pads_to(new);
-                keeps_text && !is_renumbered && !(is_lenient && old.lenient_loss(new).is_some())
+                keeps_text
+                    && old.strict_loss(new).is_none()
+                    && !(is_lenient && old.lenient_loss(new).is_some())
             });
             (*is_generated || !same_name(old, &column.name) || !keeps_values)
                 .then(|| format!("ALTER TABLE has rewritten its column '{old}'"))
+        }
+        Alteration::AddsPrimaryKey(key) => {
+            let had_nulls =
+                |name: &&String| layout.and_then(|old| old.column(name)).is_none_or(|old| old.may_be_null);
+            let name = key.iter().find(had_nulls).filter(|_| is_lenient)?;
+            Some(format!("its new primary key has replaced NULL in the column '{name}'"))
         }
         Alteration::Charset { converts: true, .. } => Some("its text has another character set now".into()),
         Alteration::Unknown => Some("it was altered in a way that Flott does not know".into()),

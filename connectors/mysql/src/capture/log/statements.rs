@@ -129,9 +129,11 @@ impl Log<'_> {
             Statement::Rename(pairs) => self.rename(&pairs, &before)?,
             Statement::Alter(name, alterations) => {
                 self.alter(&name, &alterations, &before)?;
-                if is_lenient || alterations.contains(&Alteration::IgnoresErrors) {
+                let is_lenient = is_lenient || alterations.contains(&Alteration::IgnoresErrors);
+                if is_lenient {
                     self.compare_lenient(&name, &before)?;
                 }
+                self.compare_generated(&name, &alterations, &before, is_lenient)?;
                 for alteration in alterations {
                     if let Alteration::RenameTable(to) = alteration {
                         self.rename(&[(name.clone(), to)], &before)?;
@@ -232,9 +234,11 @@ impl Log<'_> {
             let is_text = self.declared(name).any(|own| own.name == read && own.ty == Type::String);
             match (old.column(&read), new.column(&read)) {
                 (Some(_), None) => return Err(lost_column(name, &read)),
-                (Some(old), Some(new)) if (old.counts, new.counts) == (Some(false), Some(true)) => {
-                    return Err(Error::configuration(format!("the column '{read}' of '{name}' was made AUTO_INCREMENT, which renumbers NULL and 0 without events"))
-                        .with_remedy(format!("remove it from the query, or {START_ANEW}")));
+                (Some(old), Some(new)) if let Some(loss) = old.strict_loss(new) => {
+                    return Err(Error::configuration(format!(
+                        "the column '{read}' of '{name}' was made {loss} without events"
+                    ))
+                    .with_remedy(format!("remove it from the query, or {START_ANEW}")));
                 }
                 // There, it is another name for LONGTEXT.
                 (Some(old), Some(new)) if self.server.is_mariadb && old.is_text() && new.ty == "json" => {}
@@ -271,6 +275,51 @@ impl Log<'_> {
                 ))
                 .with_remedy(format!("remove it from the query, or {START_ANEW}")));
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if the query reads a generated column whose inputs may have changed. Only the catalog names those.
+    fn compare_generated(
+        &mut self,
+        name: &TableName,
+        alterations: &[Alteration],
+        before: &Progress,
+        is_lenient: bool,
+    ) -> Result<()> {
+        let (Some(old), Some(new)) = (before.layout(name), self.outbox.progress.layout(name)) else {
+            return Ok(());
+        };
+        // Each with whether only its text changes.
+        let change = |alteration: &Alteration| {
+            let Alteration::Change { old: former, column, is_generated, .. } = alteration else {
+                return None;
+            };
+            let (old, new) = old.column(former).zip(new.column(&column.name))?;
+            let loss = old.strict_loss(new).or(old.lenient_loss(new).filter(|_| is_lenient));
+            let keeps_values = !is_generated && old.widens_to(new) && loss.is_none();
+            (!keeps_values || old.pads_to(new)).then(|| (new.name.clone(), keeps_values))
+        };
+        let (mut changed, read) =
+            (Vec::from_iter(alterations.iter().filter_map(change)), self.columns_read(name));
+        if changed.is_empty() || read.is_empty() {
+            return Ok(());
+        }
+        self.server.revive()?;
+        // A generated column can name only the generated columns before it.
+        for column in catalog::generated(&mut self.server, name)? {
+            let is_input = |(input, keeps_values): &&(String, bool)| {
+                (column.is_text || !keeps_values) && column.inputs.iter().any(|own| same_name(own, input))
+            };
+            let Some((input, _)) = changed.iter().find(is_input) else { continue };
+            if read.iter().any(|read| same_name(read, &column.name)) {
+                return Err(Error::configuration(format!(
+                    "the generated column '{}' of '{name}' is computed from '{input}', whose values may have changed without events",
+                    column.name
+                ))
+                .with_remedy(format!("remove it from the query, or {START_ANEW}")));
+            }
+            changed.push((column.name, false));
         }
         Ok(())
     }

@@ -132,6 +132,16 @@ impl Definition {
         matches!(&*self.ty, "char" | "varchar" | "enum" | "set") || TEXTS.contains(&&*self.ty)
     }
 
+    /// Text in the character set `binary` has the type for bytes, which pads with zeros.
+    pub fn with_charset(&self, charset: Option<String>) -> Definition {
+        let types =
+            [("char", "binary"), ("varchar", "varbinary")].into_iter().chain(TEXTS.into_iter().zip(BLOBS));
+        match { types }.find(|(text, _)| *text == self.ty && charset.as_deref() == Some("binary")) {
+            Some((_, bytes)) => Definition { ty: bytes.into(), charset: None, ..self.clone() },
+            None => Definition { charset, ..self.clone() },
+        }
+    }
+
     fn number(&self, at: usize, default: u64) -> u64 {
         self.arguments.get(at).and_then(|number| number.parse().ok()).unwrap_or(default)
     }
@@ -187,6 +197,19 @@ impl Definition {
             "datetime" | "timestamp" | "time" => self.number(0, 0) != new.number(0, 0),
             "bit" => self.number(0, 1) != new.number(0, 1),
             _ => false,
+        }
+    }
+
+    /// What a wider column may do to its values even in strict mode.
+    pub fn strict_loss(&self, new: &Definition) -> Option<&'static str> {
+        match () {
+            () if (self.counts, new.counts) == (Some(false), Some(true)) => {
+                Some("AUTO_INCREMENT, which renumbers NULL and 0")
+            }
+            () if new.ty == "timestamp" && self.may_be_null && !new.may_be_null => {
+                Some("NOT NULL, which turns NULL into the current time")
+            }
+            () => None,
         }
     }
 

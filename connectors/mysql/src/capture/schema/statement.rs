@@ -86,6 +86,8 @@ pub enum Alteration {
     IgnoresErrors,
     /// A new foreign key changes rows of the table when its parent's change.
     AddsCascade,
+    /// Its columns become `NOT NULL`.
+    AddsPrimaryKey(Vec<String>),
     Unknown,
 }
 
@@ -203,9 +205,11 @@ impl Scope<'_> {
         } else {
             words.eat("ALTER").then_some(())?;
             let (_, ignores, _) = (words.eat("ONLINE"), words.eat("IGNORE"), words.eat("ONLINE"));
-            // It deletes the rows that a new unique key does not admit.
+            // It deletes the rows that a new unique key or the new partitions do not admit.
+            let drops_rows = ignores && words.has_any(&["UNIQUE", "PRIMARY", "PARTITION BY"]);
+            // The rows of a value that the new lists lack are deleted, and the log does not show the old lists.
             let drops_rows =
-                ignores && (0..words.0.len()).any(|at| Words(&words.0[at..]).eat_any(&["UNIQUE", "PRIMARY"]));
+                drops_rows || words.has_any(&["REORGANIZE PARTITION"]) && words.has_any(&["VALUES IN"]);
             let is_void = |at: usize| {
                 let mut rest = Words(&words.0[at..]);
                 rest.eat("ENGINE")
@@ -264,6 +268,7 @@ impl Scope<'_> {
                 layout.columns.push(column);
             }
         }
+        inside.list().into_iter().filter_map(primary_key).for_each(|key| layout.forbid_nulls(&key));
         Some(Body::Columns(layout))
     }
 
@@ -282,9 +287,11 @@ impl Scope<'_> {
             Alteration::MovesRows(self.table(&mut words))
         } else if words.eat_any(&["ADD SYSTEM VERSIONING", "DROP SYSTEM VERSIONING"]) {
             Alteration::Unknown
+        } else if let Some(key) = { words }.eat("ADD").then(|| primary_key(Words(&words.0[1..]))).flatten() {
+            Alteration::AddsPrimaryKey(key)
         } else if { words }.eat_any(&["ADD CONSTRAINT", "ADD FOREIGN"]) {
-            let cascades = |at: usize| Words(&words.0[at..]).eat_any(&["CASCADE", "SET NULL"]);
-            return Some(Vec::from_iter((0..words.0.len()).any(cascades).then_some(Alteration::AddsCascade)));
+            let cascades = words.has_any(&["CASCADE", "SET NULL"]);
+            return Some(Vec::from_iter(cascades.then_some(Alteration::AddsCascade)));
         } else if words.eat("ADD") {
             words.eat("COLUMN");
             let if_missing = words.eat("IF NOT EXISTS");
@@ -345,6 +352,20 @@ impl Scope<'_> {
     }
 }
 
+/// The columns of a constraint, if it is a primary key.
+fn primary_key(mut words: Words<'_>) -> Option<Vec<String>> {
+    if words.eat("CONSTRAINT") && !{ words }.eat("PRIMARY") {
+        words.skip();
+    }
+    words.eat("PRIMARY KEY").then_some(())?;
+    loop {
+        match words.group() {
+            Some(columns) => break columns.list().iter_mut().map(Words::name).collect(),
+            None => words.skip().then_some(())?,
+        }
+    }
+}
+
 /// Only the catalog can tell a name or label that could not be decoded.
 fn definition(name: String, words: Words<'_>) -> Option<(Definition, Place)> {
     let is_certain = |column: &Definition| {
@@ -356,7 +377,13 @@ fn definition(name: String, words: Words<'_>) -> Option<(Definition, Place)> {
 impl Layout {
     fn completed(&self, column: &Definition) -> Definition {
         let default = self.charset.clone().filter(|_| column.is_text());
-        Definition { charset: column.charset.clone().or(default), ..column.clone() }
+        column.with_charset(column.charset.clone().or(default))
+    }
+
+    fn forbid_nulls(&mut self, names: &[String]) {
+        for column in &mut self.columns {
+            column.may_be_null &= !names.iter().any(|name| same_name(name, &column.name));
+        }
     }
 
     /// The layout after `ALTER TABLE`. As in the server, old names count until all columns are changed, and then
@@ -408,7 +435,12 @@ impl Layout {
             .any(|alteration| matches!(alteration, Alteration::Charset { converts: true, .. }))
         {
             let texts = new.columns.iter_mut().filter(|column| column.is_text());
-            texts.for_each(|column| column.charset.clone_from(&new.charset));
+            texts.for_each(|column| *column = column.with_charset(new.charset.clone()));
+        }
+        for alteration in alterations {
+            if let Alteration::AddsPrimaryKey(key) = alteration {
+                new.forbid_nulls(key);
+            }
         }
         Some(new)
     }
@@ -432,6 +464,8 @@ impl Statement {
                 Alteration::Add { place: Place::Default, .. }
                 | Alteration::Charset { converts: false, .. }
                 | Alteration::DropIndex(_)
+                | Alteration::AddsCascade
+                | Alteration::AddsPrimaryKey(_)
                 | Alteration::MovesRows(_) => false,
                 _ => table == name,
             }),

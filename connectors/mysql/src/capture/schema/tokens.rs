@@ -89,6 +89,11 @@ impl<'a> Words<'a> {
         choices.iter().any(|keywords| self.eat(keywords))
     }
 
+    /// Whether any of them comes later, also within parentheses.
+    pub fn has_any(self, choices: &[&str]) -> bool {
+        (0..self.0.len()).any(|at| Words(&self.0[at..]).eat_any(choices))
+    }
+
     pub fn sign(&mut self, sign: char) -> bool {
         let is_next = self.0.first() == Some(&Token::Sign(sign));
         self.0 = &self.0[usize::from(is_next)..];
