@@ -19,6 +19,7 @@ use tempfile::tempdir;
 use super::kit::*;
 use crate::kafka::support::running::Running;
 use crate::kafka::support::{Broker, broker};
+use crate::servers::sql::Script;
 
 const PAIR: [(&str, Type); 2] = [("id", Type::Int), ("name", Type::String)];
 
@@ -201,6 +202,40 @@ fn changes_become_upserts_and_tombstones() {
 }
 
 #[test]
+fn keys_keep_their_partitions_when_a_topic_of_upserts_gains_more() {
+    let Some(broker) = broker() else { return };
+    for guarantee in ["", ", 'sink.delivery-guarantee' = 'exactly-once'"] {
+        let name = broker.topic("grown", 2);
+        let text = |tasks: u32, more: &str| {
+            format!(
+                "SET 'parallelism.default' = '{tasks}';
+                 CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '200', 'fields.n.min' = '0', 'fields.n.max' = '19');
+                 CREATE TABLE counts (n INT PRIMARY KEY NOT ENFORCED, c BIGINT) WITH ('connector' = 'upsert-kafka', 'topic' = '{name}',
+                   'properties.bootstrap.servers' = '{}', 'properties.topic.metadata.refresh.interval.ms' = '200', 'key.format' = 'csv',
+                   'value.format' = 'csv', 'sink.transactional-id-prefix' = '{name}'{guarantee}{more});
+                 INSERT INTO counts SELECT n, COUNT(*) FROM numbers GROUP BY n",
+                broker.address
+            )
+        };
+        let written = || broker.ends(&name).iter().sum::<i64>();
+        let write_more = |job: &mut Script| {
+            let before = written();
+            job.eventually(|_| written() > before + 100, true);
+            job.wait_for_checkpoint();
+        };
+        let mut job = Script::start(&text(1, ""));
+        write_more(&mut job);
+        broker.add_partitions(&name, 5);
+        job.wait_for("has 5 partitions now, but keys stay in the first 2");
+        job.restore_as(&text(3, ""));
+        write_more(&mut job);
+        assert_eq!(broker.ends(&name)[2..], [0, 0, 0]);
+        job.restore_as(&text(3, ", 'sink.pin-partition-count' = 'false'"));
+        job.eventually(|_| broker.ends(&name)[2..] != [0, 0, 0], true);
+    }
+}
+
+#[test]
 fn the_changes_of_a_key_share_a_partition() {
     let Some(broker) = broker() else { return };
     let (folder, name) = (tempdir().unwrap(), "x".repeat(1000));
@@ -249,6 +284,8 @@ fn a_tombstone_stands_for_a_delete_that_was_compacted() {
         r#"{"schema":null,"payload":{"id":1}}"#,
         &wrapped,
         r#"{"other":3}"#,
+        r#"{"id":null}"#,
+        r#"{"other":"id"}"#,
         r#"Struct{"id"=4}"#,
         r#"{"id":9}"#,
     ] {

@@ -57,6 +57,7 @@ impl Topics {
             ("value.format", "raw"),
             ("value.fields-include", "EXCEPT_KEY"),
             ("sink.partitioner", partitioner.unwrap_or("fixed")),
+            ("sink.pin-partition-count", if partitioner == Some("default") { "true" } else { "false" }),
             ("sink.parallelism", "1"),
         ];
         let properties = block

@@ -13,6 +13,7 @@ use super::cleanup::Written;
 use super::committer::KafkaCommitter;
 use super::guarantee::DeliveryGuarantee;
 use super::leftovers::{Start, TaskName};
+use super::pinned::PinnedCounts;
 use super::producer::{self, Producer};
 use super::serializer::KafkaRecordSerializer;
 use super::transactions::{KafkaCommittable, Settings, Transactions};
@@ -64,6 +65,7 @@ struct SinkOptions {
     prefix: String,
     accepts_losses: bool,
     has_fixed_partitions: bool,
+    pins_partition_count: bool,
     /// The task that these options are for.
     subtask: u32,
 }
@@ -124,6 +126,13 @@ impl<S> KafkaSinkBuilder<S> {
     /// Sends all messages of a task to one partition, whatever their keys, as Flink's `fixed` partitioner does.
     pub fn fixed_partitions(mut self, are_fixed: bool) -> Self {
         self.options.has_fixed_partitions = are_fixed;
+        self
+    }
+
+    /// Keeps each key in its partition if the topic gains more, which then stay unused. Checkpoints hold the first count.
+    /// Use it for changes and upserts, whose readers need their order. Default: keys are spread over all partitions.
+    pub fn pin_partition_count(mut self, pins: bool) -> Self {
+        self.options.pins_partition_count = pins;
         self
     }
 
@@ -250,17 +259,19 @@ impl<S> KafkaSink<S> {
         S: KafkaRecordSerializer<T>,
     {
         let serializer = self.serializer.clone();
-        match self.options.guarantee {
+        let mut writer = match self.options.guarantee {
             DeliveryGuarantee::ExactlyOnce => {
-                KafkaWriter::in_transactions(ctx, serializer, self.transactions::<T>(ctx, false)?, start)
+                KafkaWriter::in_transactions(ctx, serializer, self.transactions::<T>(ctx, false)?, start)?
             }
-            guarantee => Ok(KafkaWriter::plain(
+            guarantee => KafkaWriter::plain(
                 ctx,
                 serializer,
                 Producer::new(&self.options.of_task(ctx).config()?)?,
                 guarantee,
-            )),
-        }
+            ),
+        };
+        writer.pinned = self.options.pins_partition_count.then(|| PinnedCounts::open(ctx)).transpose()?;
+        Ok(writer)
     }
 }
 

@@ -17,6 +17,7 @@ mod failures;
 mod guarantee;
 mod leftovers;
 mod markers;
+mod pinned;
 mod producer;
 mod record;
 mod repairs;

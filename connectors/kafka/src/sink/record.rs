@@ -15,6 +15,8 @@ pub struct ProducerRecord {
     partition: Option<i32>,
     is_for_all_partitions: bool,
     ordering_hash: Option<u64>,
+    /// The partitioner chooses among so many of the topic's partitions.
+    pub(super) pinned_count: Option<u32>,
     timestamp_ms: Option<i64>,
 }
 
@@ -35,7 +37,7 @@ impl ProducerRecord {
         self.header_bytes.clear();
         self.headers.clear();
         (self.partition, self.is_for_all_partitions) = (None, false);
-        (self.ordering_hash, self.timestamp_ms) = (None, None);
+        (self.ordering_hash, self.pinned_count, self.timestamp_ms) = (None, None, None);
     }
 
     /// The destination topic.

@@ -11,12 +11,14 @@ use flott_dataflow::batch::{Batch, NO_TIMESTAMP};
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::SinkWriter;
+use flott_schema::control::LAST_SNAPSHOT;
 use flott_schema::{Context as _, Error, Result};
 
 use super::cleanup::Written;
 use super::failures::shown;
 use super::guarantee::DeliveryGuarantee;
 use super::leftovers::{Left, Start};
+use super::pinned::PinnedCounts;
 use super::producer::{Producer, Sent};
 use super::record::ProducerRecord;
 use super::serializer::KafkaRecordSerializer;
@@ -41,6 +43,7 @@ pub struct KafkaWriter<T, S> {
     /// The next record in the first batch.
     next: usize,
     output: Output,
+    pub(super) pinned: Option<PinnedCounts>,
     look_at_ms: i64,
 }
 
@@ -151,6 +154,7 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
             waiting: VecDeque::new(),
             next: 0,
             output,
+            pinned: None,
             look_at_ms: i64::MAX,
         }
     }
@@ -175,8 +179,13 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
                 // Kafka has no timestamps before 1970.
                 let timestamp_ms =
                     (timestamp_ms != NO_TIMESTAMP && timestamp_ms >= 0).then_some(timestamp_ms);
+                self.message.pinned_count =
+                    self.pinned.as_ref().and_then(|counts| counts.of(self.message.topic()));
                 if queue.push(&self.message, timestamp_ms)? == Sent::Full {
                     return Ok(Progress::Full);
+                }
+                if let Some(counts) = &mut self.pinned {
+                    counts.note(self.message.topic(), queue.partition_count());
                 }
                 self.is_serialized = false;
                 self.next += 1;
@@ -328,7 +337,8 @@ impl<T: 'static, S: KafkaRecordSerializer<T>> SinkWriter<T> for KafkaWriter<T, S
         Ok(vec![committable])
     }
 
-    fn snapshot(&mut self, _checkpoint: u64) -> Result<Vec<Vec<u8>>> {
+    fn snapshot(&mut self, checkpoint: u64) -> Result<Vec<Vec<u8>>> {
+        self.pinned.iter().filter(|_| checkpoint != LAST_SNAPSHOT).try_for_each(PinnedCounts::snapshot)?;
         let Output::Transactions(output) = &self.output else { return Ok(Vec::new()) };
         Ok(vec![stored(output.all.left())?])
     }

@@ -69,6 +69,7 @@ struct Table {
     is_guarantee_set: bool,
     accepts_lost_transactions: bool,
     has_fixed_partitions: bool,
+    pins_partition_count: bool,
     transaction_prefix: String,
 }
 
@@ -172,6 +173,9 @@ impl Kafka {
             is_guarantee_set: semantic.is_some() || options.given("sink.delivery-guarantee").is_some(),
             accepts_lost_transactions: options.flag("sink.accept-lost-transactions")?,
             has_fixed_partitions: is_fixed == Some(true),
+            pins_partition_count: options
+                .choice("sink.pin-partition-count", &[("true", true), ("false", false)])?
+                .unwrap_or(changelog != Changelog::Append),
             transaction_prefix: options
                 .text("sink.transactional-id-prefix")
                 .map(String::from)

@@ -84,6 +84,11 @@ const SINK: &[OptionSpec] = &[
          one partition.",
     )
     .default("default"),
+    OptionSpec::new(
+        "sink.pin-partition-count",
+        "Whether keys keep their partitions if the topic gains more. By default they do in topics of changes and \
+         upserts. Flott's own.",
+    ),
     OptionSpec::new("sink.parallelism", "Tasks that write. For changes, more than 1 needs a primary key."),
     OptionSpec::ignored("sink.transaction-naming-strategy"),
 ];

@@ -69,6 +69,7 @@ impl Writing {
             .properties(table.properties.clone())
             .delivery_guarantee(table.guarantee)
             .fixed_partitions(table.has_fixed_partitions)
+            .pin_partition_count(table.pins_partition_count)
             .accept_lost_transactions(table.accepts_lost_transactions)
             .transactional_id_prefix(&table.transaction_prefix);
         Ok(Writing {

@@ -176,6 +176,11 @@ impl State {
         Ok(Sent::Queued)
     }
 
+    /// Of the topic of the last message.
+    pub fn partition_count(&self) -> u32 {
+        self.topics.get(self.last).map_or(0, |topic| topic.partitions.len() as u32)
+    }
+
     /// Whether a pack has room for a message of this size.
     #[inline]
     fn takes(&self, len: usize) -> impl Fn(&Waiting) -> bool + use<> {

@@ -180,6 +180,11 @@ impl Queue<'_> {
         *self.written |= sent == Sent::Queued;
         Ok(sent)
     }
+
+    /// Of the topic of the last message.
+    pub fn partition_count(&self) -> u32 {
+        self.guarded.state.partition_count()
+    }
 }
 
 impl Drop for Queue<'_> {

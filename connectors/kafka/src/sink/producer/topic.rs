@@ -149,6 +149,7 @@ impl Topic {
                 _ => Destination::Nowhere,
             },
             None => {
+                let count = message.pinned_count.map_or(count, |pinned| (pinned as usize).clamp(1, count));
                 let ordered = || message.ordering_hash().map(|hash| (hash % count as u64) as usize);
                 partitioner
                     .partition(message.key(), count)
