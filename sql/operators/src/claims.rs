@@ -20,6 +20,8 @@ pub struct Claims {
     pub types: Vec<Type>,
     /// For each input. They must change with `types`. Stored claims with other ids are dropped unread.
     pub ids: Vec<[u8; ID_BYTES]>,
+    /// Whether each row that was shown is retracted, since the sink needs more than its key to find it.
+    pub with_before: bool,
 }
 
 struct Claiming {
@@ -47,7 +49,7 @@ impl Spec for Claims {
 
 impl Stateful for Claiming {
     fn process(&mut self, input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        let Claims { key, ids, .. } = &self.spec;
+        let Claims { key, ids, with_before, .. } = &self.spec;
         let keys =
             ChangeBatch::new(batch.len(), key.iter().map(|at| batch.columns()[*at].clone()).collect())?;
         let slots = Keys::of(&keys, key.len(), &self.ctx)?.slots(&mut self.claims)?;
@@ -66,11 +68,19 @@ impl Stateful for Claiming {
             if is_added(kind) {
                 put_bytes(&own, &mut claims);
             }
-            let (kind, shown) = match items(&claims).last() {
-                Some(last) => (if is_added(kind) { kind } else { RowKind::UpdateAfter }, last),
-                None => (kind, &own[..]),
+            let shown = items(&claims).last();
+            let changes = if *with_before {
+                let is_known = |claim: &&[u8]| claim.first_chunk().is_some_and(|id| ids.contains(id));
+                let former = || items(self.claims.get(slot).2).filter(is_known);
+                let is_stray = !is_added(kind) && former().all(|claim| is_of_another(&claim));
+                retractions(kind, (former().last(), shown), is_stray.then_some(&own[..]))
+            } else {
+                let kind = if shown.is_some() && !is_added(kind) { RowKind::UpdateAfter } else { kind };
+                [Some((kind, shown.unwrap_or(&own))), None, None]
             };
-            self.output.emit(kind, &[&shown[ID_BYTES..]], out)?;
+            for (kind, claim) in changes.into_iter().flatten() {
+                self.output.emit(kind, &[&claim[ID_BYTES..]], out)?;
+            }
             self.claims.value_mut(slot).clone_from(&claims);
         }
         self.output.flush(out)
@@ -79,6 +89,20 @@ impl Stateful for Claiming {
     fn freeze(&mut self) -> Result<()> {
         self.claims.freeze()
     }
+}
+
+/// From the claim that was shown to the one that is now. A `stray` row is retracted without a claim: an earlier job has written it.
+fn retractions<'a>(
+    kind: RowKind,
+    (before, after): (Option<&'a [u8]>, Option<&'a [u8]>),
+    stray: Option<&'a [u8]>,
+) -> [Option<(RowKind, &'a [u8])>; 3] {
+    let (old, new) = match before.zip(after) {
+        _ if before == after && stray.is_none() => return [None; 3],
+        Some(_) => (RowKind::UpdateBefore, RowKind::UpdateAfter),
+        None => (kind, kind),
+    };
+    [stray.map(|row| (kind, row)), before.map(|row| (old, row)), after.map(|row| (new, row))]
 }
 
 #[cfg(test)]
@@ -91,7 +115,7 @@ mod tests {
 
     fn claims(ids: &[u8]) -> Claims {
         let ids = ids.iter().map(|id| [*id; ID_BYTES]).collect();
-        Claims { key: vec![1], types: vec![Type::BigInt; 2], ids }
+        Claims { key: vec![1], types: vec![Type::BigInt; 2], ids, with_before: false }
     }
 
     #[test]
@@ -133,6 +157,24 @@ mod tests {
         driven.restore();
         assert_eq!(driven.push(0, &["-D 20 1", "-D 5 7"]), ["-D 20 1", "-D 5 7"]);
         assert_eq!(driven.stored_bytes(), 0);
+    }
+
+    #[test]
+    fn with_before_each_row_that_was_shown_is_retracted() {
+        let mut driven =
+            Driven::new(Claims { with_before: true, ..claims(&[1, 2]) }, BACKENDS[1], Ttl::default());
+        for (input, change, wanted) in [
+            (0, "+I 10 1", &["+I 10 1"][..]),
+            (1, "+I 20 1", &["-U 10 1", "+U 20 1"]),
+            (0, "-D 10 1", &[]),
+            (0, "-D 5 1", &["-D 5 1", "-U 20 1", "+U 20 1"]),
+            (0, "+I 30 1", &["-U 20 1", "+U 30 1"]),
+            (0, "-D 30 1", &["-U 30 1", "+U 20 1"]),
+            (1, "-D 20 1", &["-D 20 1"]),
+            (1, "-D 5 7", &["-D 5 7"]),
+        ] {
+            assert_eq!(driven.push(input, &[change]), wanted, "{change}");
+        }
     }
 
     #[test]

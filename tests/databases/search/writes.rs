@@ -46,6 +46,36 @@ fn a_whole_decimal_is_not_mapped_as_an_integer() {
 }
 
 #[test]
+fn documents_move_between_statements_and_between_indices() {
+    let Some(index) = search::index() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let row = |id: i32, city: &str, is_open: bool| json!({"id": id, "city": city, "is_open": is_open});
+    let inserts = (0..20).map(|id| json!({"op": "c", "after": row(id, "old", id % 2 == 0)}));
+    let updates = (0..20).map(|id| {
+        let city = if id < 10 { "old" } else { "new" };
+        json!({"op": "u", "before": row(id, "old", id % 2 == 0), "after": row(id, city, id % 2 == 1)})
+    });
+    let path = folder.path().join("changes");
+    std::fs::write(&path, String::from_iter(inserts.chain(updates).map(|change| format!("{change}\n"))))
+        .unwrap();
+    let named = |suffix: &str| index.named(&format!("{}-{suffix}", index.name));
+    run_sql(&format!(
+        "CREATE TABLE changes (id INT PRIMARY KEY NOT ENFORCED, city STRING, is_open BOOLEAN)
+         WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json');
+         CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, city STRING, n INT) WITH ({});
+         EXECUTE STATEMENT SET BEGIN INSERT INTO t SELECT id, city, 1 FROM changes WHERE is_open;
+           INSERT INTO t SELECT id, city, 0 FROM changes WHERE NOT is_open; END;",
+        path.display(),
+        named("{city}").options("opensearch-2"),
+    ))
+    .succeeded();
+    for (city, ids) in [("old", 0..10), ("new", 10..20)] {
+        let wanted = ids.map(|id| (id.to_string(), json!({"id": id, "city": city, "n": id % 2})));
+        assert_eq!(named(city).documents(), Vec::from_iter(wanted));
+    }
+}
+
+#[test]
 fn changes_reach_their_documents_also_when_the_index_changes() {
     let Some(index) = search::index() else { return };
     let folder = tempfile::tempdir().unwrap();

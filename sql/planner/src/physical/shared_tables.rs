@@ -46,8 +46,14 @@ fn can_merge(statements: &[(usize, &Sink)]) -> bool {
         && statements[1..].iter().all(|(_, sink)| meaning(sink) == meaning(first))
 }
 
+/// Such a sink may still need old rows, as to find the index of a document.
 fn takes_upserts((_, Sink { write, .. }): &(usize, &Sink)) -> bool {
-    write.changelog() == Changelog::Upsert && write.delivery() != Delivery::Unstated
+    let replaces = match write.changelog() {
+        Changelog::Upsert => true,
+        Changelog::Retract => write.last_change_suffices(),
+        Changelog::Append => false,
+    };
+    replaces && write.delivery() != Delivery::Unstated
 }
 
 fn names<'a>(statements: &Statements<'a>) -> BTreeSet<&'a str> {
@@ -96,6 +102,7 @@ impl Plan {
             self.keyed_tables().into_iter().map(|all| Vec::from_iter(all.into_iter().filter(takes_upserts)));
         let is_repaired = |(at, Sink { write, .. }): &(usize, &Sink)| {
             write.needs_repair()
+                && write.changelog() == Changelog::Upsert
                 && write.delivery().is_held()
                 && write.joint().is_none()
                 && !self.nodes[*at].0.is_bounded
@@ -230,8 +237,9 @@ impl Plan {
         let id = |at: usize| (stable_hash(&(&self.uids[at], &columns)) as u32).to_be_bytes();
         let keyed = statements.iter().map(|(at, _)| streams[*at].key_by(&key_columns(&key, &node.types)));
         let (keyed, ids) = (Vec::from_iter(keyed), statements.iter().map(|(at, _)| id(*at)).collect());
+        let with_before = sink.write.changelog() == Changelog::Retract;
         let (spec, ttl) =
-            (Arc::new(Claims { key, types: node.types.clone(), ids }), node.ttl(&self.settings));
+            (Arc::new(Claims { key, types: node.types.clone(), ids, with_before }), node.ttl(&self.settings));
         let signature = Signature { layout: "Claims".into(), lineage: String::new(), accepts_change: true };
         let make = move |ctx: &_| Ok(Runner::new(ctx, spec.clone(), signature.clone()).expiring(ttl));
         let merged =
