@@ -14,6 +14,7 @@ mod lookups;
 mod migrations;
 mod mirror;
 mod mongodb;
+pub mod moving_rows;
 mod mysql;
 mod mysql_cdc;
 mod pipelines;

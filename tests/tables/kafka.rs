@@ -17,9 +17,10 @@ use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use tempfile::tempdir;
 
 use super::kit::*;
+use crate::databases::moving_rows;
 use crate::kafka::support::running::Running;
 use crate::kafka::support::{Broker, broker};
-use crate::servers::sql::Script;
+use crate::servers::sql::{Script, run_sql};
 
 const PAIR: [(&str, Type); 2] = [("id", Type::Int), ("name", Type::String)];
 
@@ -236,6 +237,29 @@ fn keys_keep_their_partitions_when_a_topic_of_upserts_gains_more() {
 }
 
 #[test]
+fn a_row_that_moves_between_statements_ends_with_an_insert() {
+    let Some(broker) = broker() else { return };
+    let (folder, name) = (tempdir().unwrap(), broker.topic("moving", 2));
+    run_sql(&format!(
+        "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, n INT)
+         WITH ('connector' = 'kafka', 'topic' = '{name}', 'properties.bootstrap.servers' = '{}', 'format' = 'debezium-json'); {}",
+        broker.address,
+        moving_rows::between_statements(folder.path(), "t")
+    ))
+    .succeeded();
+    let mut rows = BTreeMap::new();
+    for one in broker.stored(&name, "read_committed") {
+        let change: serde_json::Value = serde_json::from_str(&one.value.unwrap()).unwrap();
+        let parts = |row: &str| Some((change[row]["id"].as_i64()?, change[row]["n"].as_i64()?));
+        match parts("after") {
+            Some((id, n)) => assert_eq!(rows.insert(id, n), None),
+            None => assert_eq!(parts("before").and_then(|(id, _)| rows.remove_entry(&id)), parts("before")),
+        }
+    }
+    assert_eq!(rows, (0..6).map(|id| (id, id % 2)).collect());
+}
+
+#[test]
 fn the_changes_of_a_key_share_a_partition() {
     let Some(broker) = broker() else { return };
     let (folder, name) = (tempdir().unwrap(), "x".repeat(1000));
@@ -304,7 +328,7 @@ fn a_tombstone_stands_for_a_delete_that_was_compacted() {
              INSERT INTO {query}",
             broker.address
         );
-        crate::servers::sql::run_sql(&script).succeeded()
+        run_sql(&script).succeeded()
     };
     for (setting, total) in [
         ("", "11002"),

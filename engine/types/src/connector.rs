@@ -297,6 +297,12 @@ pub trait Write {
         true
     }
 
+    /// Whether the table has one row for each primary key, so that the delete of one statement would remove another's row.
+    #[doc(hidden)]
+    fn has_one_row_per_key(&self) -> bool {
+        self.changelog() == Changelog::Upsert && self.delivery() != Delivery::Unstated
+    }
+
     /// Whether an upsert leaves some of the key's stored values as they are.
     #[doc(hidden)]
     fn writes_parts_of_rows(&self) -> bool {

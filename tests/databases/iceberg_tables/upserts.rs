@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::support::{Lake, numbers};
 use crate::databases::mirror::{self, COLUMNS, Row, Store};
+use crate::databases::moving_rows;
 use crate::servers::sql::Script;
 
 const COMPACT: &str = "CALL lake.system.rewrite_data_files('t', rewrite_all => true);";
@@ -60,6 +61,15 @@ fn changes_replace_rows_of_any_writer_with_position_deletes_only() {
     );
     let seen = lake.python("print(sorted(f\"{row['id']}{row['part']}\" for row in table('t').scan().to_arrow().to_pylist()), len(table('hot').scan().to_arrow()))");
     assert_eq!(seen, "['1None', '1c', '2b', '4b'] 2\n");
+}
+
+#[test]
+fn rows_move_between_statements() {
+    let Some(lake) = Lake::new() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let job = moving_rows::between_statements(folder.path(), "t");
+    lake.run(&format!("CREATE TABLE t (id INT, n INT, PRIMARY KEY (id) NOT ENFORCED); {job}"));
+    assert_eq!(lake.texts("t", &["id", "n"]), "0|0 1|1 2|0 3|1 4|0 5|1");
 }
 
 #[test]

@@ -95,6 +95,10 @@ impl Write for IndexWrite {
         }
     }
 
+    fn has_one_row_per_key(&self) -> bool {
+        self.changelog() != Changelog::Append
+    }
+
     fn needs_repair(&self) -> bool {
         true
     }

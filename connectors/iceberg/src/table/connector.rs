@@ -162,6 +162,10 @@ impl Write for TableWrite {
         if matches!(self.writing.mode, Mode::Upsert(_)) { Changelog::Upsert } else { Changelog::Append }
     }
 
+    fn has_one_row_per_key(&self) -> bool {
+        self.changelog() == Changelog::Upsert
+    }
+
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {
         let key: Vec<_> = self.key.iter().map(|at| KeyColumn::Nullable(*at)).collect();
         let table = self.node.name.clone();

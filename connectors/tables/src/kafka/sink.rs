@@ -92,6 +92,10 @@ impl Write for Writing {
         self.changelog
     }
 
+    fn has_one_row_per_key(&self) -> bool {
+        self.changelog != Changelog::Append
+    }
+
     fn needs_repair(&self) -> bool {
         self.delivery != Delivery::InTransactions
     }

@@ -14,7 +14,7 @@ use flott_dataflow::key::stable_hash;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_table::claims::Claims;
 use flott_table::stateful::{Runner, Signature};
-use flott_types::connector::{Changelog, Delivery};
+use flott_types::connector::Changelog;
 
 use super::node::{Node, Step};
 use super::plan::Plan;
@@ -46,14 +46,8 @@ fn can_merge(statements: &[(usize, &Sink)]) -> bool {
         && statements[1..].iter().all(|(_, sink)| meaning(sink) == meaning(first))
 }
 
-/// Such a sink may still need old rows, as to find the index of a document.
-fn takes_upserts((_, Sink { write, .. }): &(usize, &Sink)) -> bool {
-    let replaces = match write.changelog() {
-        Changelog::Upsert => true,
-        Changelog::Retract => write.last_change_suffices(),
-        Changelog::Append => false,
-    };
-    replaces && write.delivery() != Delivery::Unstated
+fn has_one_row_per_key((_, sink): &(usize, &Sink)) -> bool {
+    sink.write.has_one_row_per_key()
 }
 
 fn names<'a>(statements: &Statements<'a>) -> BTreeSet<&'a str> {
@@ -98,8 +92,10 @@ impl Plan {
 
     /// The tables that have several statements, of which one deletes or is repaired.
     fn shared_tables(&self) -> impl Iterator<Item = Statements<'_>> {
-        let tables =
-            self.keyed_tables().into_iter().map(|all| Vec::from_iter(all.into_iter().filter(takes_upserts)));
+        let tables = self
+            .keyed_tables()
+            .into_iter()
+            .map(|all| Vec::from_iter(all.into_iter().filter(has_one_row_per_key)));
         let is_repaired = |(at, Sink { write, .. }): &(usize, &Sink)| {
             write.needs_repair()
                 && write.changelog() == Changelog::Upsert
@@ -134,7 +130,7 @@ impl Plan {
     pub(super) fn unmerged_tables(&self) -> impl Iterator<Item = String> {
         let mut places = BTreeMap::<u64, Statements<'_>>::new();
         self.keyed_sinks()
-            .filter(takes_upserts)
+            .filter(has_one_row_per_key)
             .for_each(|one| places.entry(one.1.place).or_default().push(one));
         let aliased = places.into_values().filter(|all| names(all).len() > 1 && self.deletes(all));
         let named = self.shared_tables().filter(|all| names(all).len() == 1 && self.deletes(all));
