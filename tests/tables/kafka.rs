@@ -247,16 +247,18 @@ fn a_row_that_moves_between_statements_ends_with_an_insert() {
         moving_rows::between_statements(folder.path(), "t")
     ))
     .succeeded();
-    let mut rows = BTreeMap::new();
+    // A reader may apply changes by key, or count rows.
+    let (mut by_key, mut counts) = (BTreeMap::new(), BTreeMap::new());
     for one in broker.stored(&name, "read_committed") {
         let change: serde_json::Value = serde_json::from_str(&one.value.unwrap()).unwrap();
         let parts = |row: &str| Some((change[row]["id"].as_i64()?, change[row]["n"].as_i64()?));
-        match parts("after") {
-            Some((id, n)) => assert_eq!(rows.insert(id, n), None),
-            None => assert_eq!(parts("before").and_then(|(id, _)| rows.remove_entry(&id)), parts("before")),
-        }
+        let (row, adds) = (parts("after").or(parts("before")).unwrap(), parts("after").is_some());
+        by_key.insert(row.0, adds.then_some(row.1));
+        *counts.entry(row).or_insert(0) += if adds { 1 } else { -1 };
     }
-    assert_eq!(rows, (0..6).map(|id| (id, id % 2)).collect());
+    counts.retain(|_, count| *count != 0);
+    assert_eq!(by_key, (0..6).map(|id| (id, Some(id % 2))).collect());
+    assert_eq!(counts, (0..6).map(|id| ((id, id % 2), 1)).collect());
 }
 
 #[test]

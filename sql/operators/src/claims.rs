@@ -20,7 +20,8 @@ pub struct Claims {
     pub types: Vec<Type>,
     /// For each input. They must change with `types`. Stored claims with other ids are dropped unread.
     pub ids: Vec<[u8; ID_BYTES]>,
-    /// Whether each row that was shown is retracted, since the sink needs more than its key to find it.
+    /// Whether the sink needs old rows, as to find their index. Rows of one key may then be in different places. So each
+    /// change passes, and a retraction is followed by an update of each remaining row to itself.
     pub with_before: bool,
 }
 
@@ -68,18 +69,17 @@ impl Stateful for Claiming {
             if is_added(kind) {
                 put_bytes(&own, &mut claims);
             }
-            let shown = items(&claims).last();
-            let changes = if *with_before {
-                let is_known = |claim: &&[u8]| claim.first_chunk().is_some_and(|id| ids.contains(id));
-                let former = || items(self.claims.get(slot).2).filter(is_known);
-                let is_stray = !is_added(kind) && former().all(|claim| is_of_another(&claim));
-                retractions(kind, (former().last(), shown), is_stray.then_some(&own[..]))
-            } else {
-                let kind = if shown.is_some() && !is_added(kind) { RowKind::UpdateAfter } else { kind };
-                [Some((kind, shown.unwrap_or(&own))), None, None]
-            };
-            for (kind, claim) in changes.into_iter().flatten() {
-                self.output.emit(kind, &[&claim[ID_BYTES..]], out)?;
+            let mut emit = |kind, claim: &[u8]| self.output.emit(kind, &[&claim[ID_BYTES..]], out);
+            match items(&claims).last() {
+                Some(_) if !is_added(kind) && *with_before => {
+                    emit(kind, &own)?;
+                    for claim in items(&claims) {
+                        emit(RowKind::UpdateBefore, claim)?;
+                        emit(RowKind::UpdateAfter, claim)?;
+                    }
+                }
+                Some(last) if !is_added(kind) => emit(RowKind::UpdateAfter, last)?,
+                _ => emit(kind, &own)?,
             }
             self.claims.value_mut(slot).clone_from(&claims);
         }
@@ -89,20 +89,6 @@ impl Stateful for Claiming {
     fn freeze(&mut self) -> Result<()> {
         self.claims.freeze()
     }
-}
-
-/// From the claim that was shown to the one that is now. A `stray` row is retracted without a claim: an earlier job has written it.
-fn retractions<'a>(
-    kind: RowKind,
-    (before, after): (Option<&'a [u8]>, Option<&'a [u8]>),
-    stray: Option<&'a [u8]>,
-) -> [Option<(RowKind, &'a [u8])>; 3] {
-    let (old, new) = match before.zip(after) {
-        _ if before == after && stray.is_none() => return [None; 3],
-        Some(_) => (RowKind::UpdateBefore, RowKind::UpdateAfter),
-        None => (kind, kind),
-    };
-    [stray.map(|row| (kind, row)), before.map(|row| (old, row)), after.map(|row| (new, row))]
 }
 
 #[cfg(test)]
@@ -160,16 +146,13 @@ mod tests {
     }
 
     #[test]
-    fn with_before_each_row_that_was_shown_is_retracted() {
+    fn with_before_a_retraction_is_followed_by_the_remaining_rows() {
         let mut driven =
             Driven::new(Claims { with_before: true, ..claims(&[1, 2]) }, BACKENDS[1], Ttl::default());
         for (input, change, wanted) in [
             (0, "+I 10 1", &["+I 10 1"][..]),
-            (1, "+I 20 1", &["-U 10 1", "+U 20 1"]),
-            (0, "-D 10 1", &[]),
-            (0, "-D 5 1", &["-D 5 1", "-U 20 1", "+U 20 1"]),
-            (0, "+I 30 1", &["-U 20 1", "+U 30 1"]),
-            (0, "-D 30 1", &["-U 30 1", "+U 20 1"]),
+            (1, "+I 20 1", &["+I 20 1"]),
+            (0, "-D 10 1", &["-D 10 1", "-U 20 1", "+U 20 1"]),
             (1, "-D 20 1", &["-D 20 1"]),
             (1, "-D 5 7", &["-D 5 7"]),
         ] {

@@ -64,12 +64,13 @@ fn documents_move_between_statements_and_between_indices() {
          WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json');
          CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, city STRING, n INT) WITH ({});
          EXECUTE STATEMENT SET BEGIN INSERT INTO t SELECT id, city, 1 FROM changes WHERE is_open;
-           INSERT INTO t SELECT id, city, 0 FROM changes WHERE NOT is_open; END;",
+           INSERT INTO t SELECT id, city, 0 FROM changes WHERE NOT is_open;
+           INSERT INTO t SELECT id, 'copy', MOD(id, 2) FROM changes WHERE id < 10; END;",
         path.display(),
         named("{city}").options("opensearch-2"),
     ))
     .succeeded();
-    for (city, ids) in [("old", 0..10), ("new", 10..20)] {
+    for (city, ids) in [("old", 0..10), ("new", 10..20), ("copy", 0..10)] {
         let wanted = ids.map(|id| (id.to_string(), json!({"id": id, "city": city, "n": id % 2})));
         assert_eq!(named(city).documents(), Vec::from_iter(wanted));
     }
