@@ -303,6 +303,12 @@ pub trait Write {
         self.changelog() == Changelog::Upsert && self.delivery() != Delivery::Unstated
     }
 
+    /// The columns of each name and its value, if a row sets several fields that it names itself. A pair of nulls is skipped.
+    #[doc(hidden)]
+    fn named_values(&self) -> Vec<[usize; 2]> {
+        Vec::new()
+    }
+
     /// Whether an upsert leaves some of the key's stored values as they are.
     #[doc(hidden)]
     fn writes_parts_of_rows(&self) -> bool {

@@ -170,6 +170,8 @@ impl Revision {
     pub(crate) const SPARES_CHANGING_PAIRS: Revision = Revision(14);
     /// A key with one bound of a window's results closes with that window.
     pub(crate) const CLOSES_KEYS: Revision = Revision(15);
+    /// Each pair of a name and a value reaches its sink as a row of its own.
+    pub(crate) const SPLITS_PAIRS: Revision = Revision(16);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -179,7 +181,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::CLOSES_KEYS
+        Revision::SPLITS_PAIRS
     }
 }
 

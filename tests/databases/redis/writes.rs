@@ -199,6 +199,31 @@ fn updates_leave_no_old_member_whatever_key_is_declared() {
 }
 
 #[test]
+fn a_field_that_rows_of_hmset_share_outlasts_all_but_the_last_and_a_restart() {
+    let Some(redis) = redis::start("") else { return };
+    let mut script = Script::start(&format!(
+        "{} {} INSERT INTO users SELECT 'ada', 'name', 'Ada', device, SUM(n) FROM logins GROUP BY device HAVING SUM(n) > 0",
+        table(&redis, "logins (device STRING, n INT)", "'stream' = 'logins'"),
+        table(
+            &redis,
+            "users (k STRING, f STRING NOT NULL, v STRING, g STRING, w INT NOT NULL)",
+            "'command' = 'hmset'"
+        ),
+    ));
+    for (change, wanted) in [
+        ("phone n 1", r#"["Ada","1",null]"#),
+        ("laptop n 2", r#"["Ada","1","2"]"#),
+        ("phone n -1", r#"["Ada",null,"2"]"#),
+        ("laptop n -2", "[null,null,null]"),
+    ] {
+        redis.run(&format!("XADD logins * device {change}"));
+        script.eventually(|_| redis.show("HMGET ada name phone laptop"), wanted);
+        script.wait_for_checkpoint();
+        script.restore();
+    }
+}
+
+#[test]
 fn the_job_of_the_book_runs() {
     let Some(redis) = redis::start("") else { return };
     let page = std::fs::read_to_string(root().join("docs/book/redis.md")).unwrap();

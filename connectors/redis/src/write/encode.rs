@@ -43,7 +43,7 @@ pub struct Encoder {
     key: Vec<u8>,
     word: Vec<u8>,
     pub owners: Owners,
-    fields: Vec<Field>,
+    fields: Vec<Option<Field>>,
 }
 
 impl Encoder {
@@ -205,6 +205,12 @@ impl Row<'_> {
         Ok(())
     }
 
+    /// Whether a value and its name are both null.
+    fn is_skipped(&self, value: usize) -> bool {
+        self.layout.command.holds == Holds::Pairs
+            && [value - 1, value].iter().all(|at| self.is_null(&Part::Column(*at)))
+    }
+
     fn count_values(&self) -> usize {
         Self::values(self.layout).filter(|at| !self.is_null(&Part::Column(*at))).count()
     }
@@ -224,14 +230,20 @@ impl Row<'_> {
         &mut self,
         key: &[u8],
         retracts: bool,
-        (owners, fields): (&mut Owners, &mut Vec<Field>),
+        (owners, fields): (&mut Owners, &mut Vec<Option<Field>>),
         out: &mut Pipeline,
     ) -> Encoded {
         fields.clear();
         for at in Self::values(self.layout) {
-            fields.push(owners.field(key, self.word(&Part::Column(at - 1))?));
+            fields.push(if self.is_skipped(at) {
+                None
+            } else {
+                Some(owners.field(key, self.word(&Part::Column(at - 1))?))
+            });
         }
-        let (row, pairs) = (owners.row(fields), Self::values(self.layout).zip(fields.iter().copied()));
+        let row = owners.row(fields);
+        let pairs =
+            Self::values(self.layout).zip(fields.iter()).filter_map(|(at, field)| Some((at, (*field)?)));
         if !retracts {
             self.hash(key, false, out)?;
             for (at, field) in pairs {
@@ -261,11 +273,11 @@ impl Row<'_> {
         if present > 0 {
             self.add_values(out.command("HSET", key, 2 * present))?;
         }
-        let absent = Self::values(self.layout).count() - present;
+        let absent = Self::values(self.layout).filter(|at| !self.is_skipped(*at)).count() - present;
         if absent > 0 {
             out.command("HDEL", key, absent);
             for at in Self::values(self.layout) {
-                if retracts || self.is_null(&Part::Column(at)) {
+                if (retracts || self.is_null(&Part::Column(at))) && !self.is_skipped(at) {
                     self.field(at, out)?;
                 }
             }
@@ -339,6 +351,7 @@ mod tests {
             ),
             ("hashName=h set.if.absent=true", "f v", "HSETNX h f v", "HDEL h f"),
             ("command=hmset", "k f 1 g _", "HSET k f 1; HDEL k g", "HDEL k f g"),
+            ("command=hmset", "k _ _ g 2", "HSET k g 2", "HDEL k g"),
             ("command=hgetall", "k _ 2", "HSET k c 2; HDEL k b", "HDEL k b c"),
             ("mode=SORTEDSET expiration=7", "k 1 m", "ZADD k 1 m; PEXPIRE k 7", "ZREM k m"),
             ("command=zadd additional-key=z", "m 1", "ZADD z 1 m", "ZREM z m"),

@@ -2,6 +2,8 @@
 //!
 //! An update that renames one field is a delete and an insert, and both have the other fields. Rows with other names
 //! pass other tasks, so an older row may come and go after a newer one has come.
+//!
+//! SQL writes each pair as a row of its own. This is for earlier plans, DataStream, and a name that moves to another pair.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
@@ -43,7 +45,7 @@ impl Owners {
         self.hashers.each_ref().map(|hasher| hasher.hash_one((key, name)))
     }
 
-    pub fn row(&self, fields: &[Field]) -> u64 {
+    pub fn row(&self, fields: &[Option<Field>]) -> u64 {
         self.hashers[0].hash_one(fields)
     }
 

@@ -23,6 +23,8 @@ pub struct RedisWrite {
     exchange: Vec<usize>,
     /// The columns by which rows replace each other.
     place: Vec<usize>,
+    /// The columns of each field and its value, if the delete of a row of `hmset` removes them.
+    pairs: Vec<[usize; 2]>,
     changelog: Changelog,
     delivery: Delivery,
     expires: bool,
@@ -91,6 +93,8 @@ impl RedisWrite {
             interval: options.duration("sink.buffer-flush.interval")?.unwrap_or(usual.interval),
             ..usual
         };
+        let has_pairs = command.holds == Holds::Pairs && !encoding.ignores_deletes;
+        let pairs = if has_pairs { layout.rest.as_chunks().0.into() } else { Vec::new() };
         let expires = encoding.expiry.is_some();
         let target = Target {
             server: Arc::new(Server::new(options)?),
@@ -105,6 +109,7 @@ impl RedisWrite {
             sink: UpsertSink { buffering, on_bad_row, ..sink }.fenced(delivery),
             exchange,
             place,
+            pairs,
             changelog,
             delivery,
             expires,
@@ -145,6 +150,10 @@ impl Write for RedisWrite {
     /// Scripts mostly declare no key, or the key of Redis alone for all fields of its hash.
     fn key(&self) -> Option<Vec<usize>> {
         Some(self.place.clone())
+    }
+
+    fn named_values(&self) -> Vec<[usize; 2]> {
+        self.pairs.clone()
     }
 
     /// The fence reaches only the task with the same number. A repeat would bring an expired key back.
