@@ -244,6 +244,7 @@ impl<'a> Planner<'a> {
         };
         self.plan.roundings = self.write.key.iter().map(rounding).collect();
         let version = self.assign(special.first(), Role::Version);
+        let is_declared = version.is_some_and(|slot| slot.column.is_some());
         // Between partitions, the later of two equal versions need not win.
         let has_version = version.is_some_and(|slot| {
             slot.column.is_some() || Scale::of(&slot.kind).is_some_and(|scale| scale.tells_rows_apart())
@@ -270,8 +271,10 @@ impl<'a> Planner<'a> {
             }
             (_, Some(field)) if self.write.strategy == Strategy::Update => self.plan.warnings.push(format!(
                 "{} is partitioned by '{}', which is not in the primary key; if an update changes it, only FINAL over \
-                 all partitions hides the old row",
-                self.what, field.name
+                 all partitions hides the old row{}",
+                self.what,
+                field.name,
+                if is_declared { ", and only if the version has grown; to be sure of that, leave the version out of the declared table" } else { "" }
             )),
             _ => {}
         }

@@ -7,6 +7,7 @@ use flott_dataflow::api::ChangeStream;
 use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind, key_hashes};
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::notices;
 use flott_dataflow::sink::{Sink, SinkWriter};
 use flott_dataflow::snapshot::Background;
 use flott_kafka::sink::{
@@ -34,6 +35,7 @@ pub(super) struct Writing {
     /// The key that spreads changes over writers with their own parallelism.
     exchange: Vec<KeyColumn>,
     sink: KafkaSink<Serializer>,
+    notice: Option<String>,
 }
 
 /// The columns of the primary key that can be hashed.
@@ -72,7 +74,15 @@ impl Writing {
             .pin_partition_count(table.pins_partition_count)
             .accept_lost_transactions(table.accepts_lost_transactions)
             .transactional_id_prefix(&table.transaction_prefix);
+        let notice = (table.changelog == Changelog::Upsert && table.topics.len() != 1).then(|| {
+            format!(
+                "if an update gives a row of table '{}' another topic, the old topic keeps it; to delete it there, write each topic \
+                 with its own table and INSERT",
+                table.info.name
+            )
+        });
         Ok(Writing {
+            notice,
             node: table.sink.clone(),
             changelog: table.changelog,
             delivery: match table.guarantee {
@@ -105,6 +115,7 @@ impl Write for Writing {
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {
+        self.notice.iter().for_each(|notice| notices::say(notice));
         let input = if self.exchange.is_empty() { input } else { input.key_by(&self.exchange) };
         self.node.sink(input.sink_to(self.clone(), &self.node.name), uid);
         Ok(())
