@@ -34,11 +34,16 @@ fn a_swapped_table_and_a_redefined_generated_column_end_the_job() {
 }
 
 #[test]
-fn ddl_that_changes_values_in_passing_ends_the_job() {
+fn ddl_that_changes_values_in_passing_is_named() {
     const LIST: &str = "PARTITION BY LIST (id) (PARTITION p VALUES IN (1, 2))";
     for db in both() {
         for (columns, options, ddl, cause) in [
-            ("v INT", LIST, "REORGANIZE PARTITION p INTO (PARTITION p VALUES IN (2))", "by ALTER TABLE"),
+            (
+                "v INT",
+                LIST,
+                "REORGANIZE PARTITION p INTO (PARTITION p VALUES IN (2))",
+                "other lists of values",
+            ),
             (
                 "v TIMESTAMP NULL",
                 "",
@@ -61,13 +66,13 @@ fn ddl_that_changes_values_in_passing_ends_the_job() {
             job.wait_for("+I[1, ");
             let mode = if ddl.contains("PRIMARY") { "SET sql_mode = '';" } else { "" };
             db.run(&format!("{mode} ALTER TABLE t {ddl}"));
-            fails(&mut job, &[cause]);
+            if options == LIST { job.wait_for(cause) } else { fails(&mut job, &[cause]) }
         }
     }
 }
 
 #[test]
-fn ddl_beside_a_generated_column_ends_no_job() {
+fn ddl_that_keeps_the_values_ends_no_job() {
     for db in both() {
         db.run(
             "CREATE TABLE t (id INT, d DECIMAL(8, 1) DEFAULT 1, dd INT, v INT AS (d * 2) STORED, PRIMARY KEY (id));
@@ -80,6 +85,15 @@ fn ddl_beside_a_generated_column_ends_no_job() {
              INSERT INTO t (id, d) VALUES (2, 4)",
         );
         job.wait_for("+I[2, 8]");
+        if db.product == Product::Mysql {
+            db.run("DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, v TIMESTAMP NULL); INSERT INTO t (id) VALUES (1)");
+            let mut job = start(&db, COLUMNS, "");
+            job.wait_for("+I[1, null]");
+            let alter = "ALTER TABLE t MODIFY v TIMESTAMP NOT NULL DEFAULT NOW()";
+            assert!(db.try_rows(alter).is_err());
+            db.run(&format!("UPDATE t SET v = NOW(); {alter}; INSERT INTO t (id) VALUES (2)"));
+            job.wait_for("+I[2, ");
+        }
     }
 }
 

@@ -46,6 +46,9 @@ impl Log<'_> {
                         Alteration::AddsCascade if !logs_cascades(&self.server) => {
                             self.doubt(name, "a foreign key of it has cascaded without events")
                         }
+                        Alteration::ReorganizesLists => {
+                            self.doubt(name, "its partitions have other lists of values")
+                        }
                         Alteration::MovesRows(None) => {
                             self.report(name, Event::Emptied("ALTER TABLE has removed rows".into()))
                         }
@@ -86,7 +89,7 @@ fn rewrite(alteration: &Alteration, layout: Option<&Layout>, is_lenient: bool) -
                 // A target may hold the text of a value, or something that is computed from it.
                 let keeps_text = old.widens_to(new) && !old.pads_to(new);
                 keeps_text
-                    && old.strict_loss(new).is_none()
+                    && old.strict_loss(new, true).is_none()
                     && !(is_lenient && old.lenient_loss(new).is_some())
             });
             (*is_generated || !same_name(old, &column.name) || !keeps_values)

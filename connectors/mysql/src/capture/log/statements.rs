@@ -195,6 +195,13 @@ impl Log<'_> {
                         .try_for_each(|name| self.empty(name, "by ALTER TABLE"))?;
                     continue;
                 }
+                Alteration::ReorganizesLists if !self.readers(name).is_empty() => {
+                    notices::say(&format!(
+                        "the partitions of '{name}' have other lists of values; if a value was left out, the server has deleted its \
+                         rows without events, and the job keeps them"
+                    ));
+                    continue;
+                }
                 Alteration::Drop(old) | Alteration::RenameColumn(old, _) => old,
                 Alteration::Change { old, column, .. } if !same_name(old, &column.name) => old,
                 Alteration::Change { old, is_generated: true, .. }
@@ -212,7 +219,12 @@ impl Log<'_> {
             }
         }
         self.must_replan |= self.copies.has(name);
-        self.compare(name, before.layout(name).map(|layout| &**layout))
+        self.compare(name, before.layout(name).map(|layout| &**layout), self.may_copy(alterations))
+    }
+
+    /// MySQL works in place unless it is told otherwise, or another change needs a copy.
+    fn may_copy(&self, alterations: &[Alteration]) -> bool {
+        self.server.is_mariadb || alterations.len() > 1
     }
 
     fn declared(&self, name: &TableName) -> impl Iterator<Item = &Column> {
@@ -227,14 +239,14 @@ impl Log<'_> {
     }
 
     /// Fails if the values that a query has read may have changed with the layout.
-    fn compare(&self, name: &TableName, old: Option<&Layout>) -> Result<()> {
+    fn compare(&self, name: &TableName, old: Option<&Layout>, copies: bool) -> Result<()> {
         let (Some(old), Some(new)) = (old, self.outbox.progress.layout(name)) else { return Ok(()) };
         for read in self.columns_read(name) {
             // The text of a time or a decimal shows all digits of its type.
             let is_text = self.declared(name).any(|own| own.name == read && own.ty == Type::String);
             match (old.column(&read), new.column(&read)) {
                 (Some(_), None) => return Err(lost_column(name, &read)),
-                (Some(old), Some(new)) if let Some(loss) = old.strict_loss(new) => {
+                (Some(old), Some(new)) if let Some(loss) = old.strict_loss(new, copies) => {
                     return Err(Error::configuration(format!(
                         "the column '{read}' of '{name}' was made {loss} without events"
                     ))
@@ -296,8 +308,12 @@ impl Log<'_> {
                 return None;
             };
             let (old, new) = old.column(former).zip(new.column(&column.name))?;
-            let loss = old.strict_loss(new).or(old.lenient_loss(new).filter(|_| is_lenient));
-            let keeps_values = !is_generated && old.widens_to(new) && loss.is_none();
+            let loss = old
+                .strict_loss(new, self.may_copy(alterations))
+                .or(old.lenient_loss(new).filter(|_| is_lenient));
+            let keeps_values = !is_generated
+                && (old.widens_to(new) || !is_lenient && old.never_rounds_to(new))
+                && loss.is_none();
             (!keeps_values || old.pads_to(new)).then(|| (new.name.clone(), keeps_values))
         };
         let (mut changed, read) =
@@ -376,7 +392,7 @@ impl Log<'_> {
             }
             self.must_replan |= self.copies.has(from) || self.copies.has(to);
         }
-        pairs.iter().try_for_each(|(_, to)| self.compare(to, before.layout(to).map(|layout| &**layout)))
+        pairs.iter().try_for_each(|(_, to)| self.compare(to, before.layout(to).map(|layout| &**layout), true))
     }
 }
 

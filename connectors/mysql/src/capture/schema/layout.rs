@@ -200,13 +200,24 @@ impl Definition {
         }
     }
 
-    /// What a wider column may do to its values even in strict mode.
-    pub fn strict_loss(&self, new: &Definition) -> Option<&'static str> {
+    /// Whether a strict server refuses the change unless it keeps every value.
+    pub fn never_rounds_to(&self, new: &Definition) -> bool {
+        let is_integer = |column: &Definition| INTEGERS.contains(&&*column.ty);
+        is_integer(self) && (is_integer(new) || new.ty == "decimal" && new.number(1, 0) == 0)
+            || self.is_text() && (new.ty == "varchar" || TEXTS.contains(&&*new.ty))
+    }
+
+    /// What a wider column may do to its values even in strict mode. Unless the server `copies` the table, it refuses a NULL.
+    pub fn strict_loss(&self, new: &Definition, copies: bool) -> Option<&'static str> {
         match () {
             () if (self.counts, new.counts) == (Some(false), Some(true)) => {
                 Some("AUTO_INCREMENT, which renumbers NULL and 0")
             }
-            () if new.ty == "timestamp" && self.may_be_null && !new.may_be_null => {
+            () if (copies || self.arguments != new.arguments)
+                && new.ty == "timestamp"
+                && self.may_be_null
+                && !new.may_be_null =>
+            {
                 Some("NOT NULL, which turns NULL into the current time")
             }
             () => None,

@@ -82,6 +82,10 @@ pub enum Alteration {
     },
     /// Rows come or go without events, here and in the other table.
     MovesRows(Option<TableName>),
+    /// The rows of a value that the new partitions lack are deleted. The log does not show the old lists.
+    ReorganizesLists,
+    /// `ALGORITHM = COPY`.
+    Copies,
     /// MariaDB's `ALTER IGNORE`.
     IgnoresErrors,
     /// A new foreign key changes rows of the table when its parent's change.
@@ -207,9 +211,8 @@ impl Scope<'_> {
             let (_, ignores, _) = (words.eat("ONLINE"), words.eat("IGNORE"), words.eat("ONLINE"));
             // It deletes the rows that a new unique key or the new partitions do not admit.
             let drops_rows = ignores && words.has_any(&["UNIQUE", "PRIMARY", "PARTITION BY"]);
-            // The rows of a value that the new lists lack are deleted, and the log does not show the old lists.
-            let drops_rows =
-                drops_rows || words.has_any(&["REORGANIZE PARTITION"]) && words.has_any(&["VALUES IN"]);
+            let has_new_lists = words.has_any(&["REORGANIZE PARTITION"]) && words.has_any(&["VALUES IN"]);
+            let copies = words.has_any(&["COPY"]);
             let is_void = |at: usize| {
                 let mut rest = Words(&words.0[at..]);
                 rest.eat("ENGINE")
@@ -230,6 +233,8 @@ impl Scope<'_> {
                     .into_iter()
                     .flat_map(each)
                     .chain(drops_rows.then_some(Alteration::MovesRows(None)))
+                    .chain(has_new_lists.then_some(Alteration::ReorganizesLists))
+                    .chain(copies.then_some(Alteration::Copies))
                     .chain(ignores.then_some(Alteration::IgnoresErrors))
                     .collect(),
             )
@@ -465,6 +470,8 @@ impl Statement {
                 | Alteration::Charset { converts: false, .. }
                 | Alteration::DropIndex(_)
                 | Alteration::AddsCascade
+                | Alteration::ReorganizesLists
+                | Alteration::Copies
                 | Alteration::AddsPrimaryKey(_)
                 | Alteration::MovesRows(_) => false,
                 _ => table == name,
