@@ -7,9 +7,10 @@ use flott_types::Column;
 use crate::bind::Binder;
 use crate::catalog::{Object, Planner};
 use crate::logical::{Field, Op, Rel};
+use crate::pairs::split_pairs;
 use crate::physical::{Plan, StoredPlan, Tables};
 use crate::rules;
-use crate::settings::PlannerSettings;
+use crate::settings::{PlannerSettings, Revision};
 use crate::table::{Outlet, Sink, of_table};
 
 /// The statements of a job, with their names resolved and their tables connected.
@@ -92,6 +93,9 @@ impl Planner<'_> {
                     "a job that overwrites a table can write it only once: use UNION ALL, or separate statements",
                 );
             }
+        }
+        if self.settings.revision >= Revision::SPLITS_PAIRS {
+            sinks = split_pairs(sinks)?;
         }
         if let Some(table) = &self.settings.dead_letter_table {
             let letters = binder.dead_letters(table, &sinks)?;

@@ -224,6 +224,29 @@ fn a_field_that_rows_of_hmset_share_outlasts_all_but_the_last_and_a_restart() {
 }
 
 #[test]
+fn rows_of_hmset_that_are_written_by_pairs_mean_the_same() {
+    let Some(redis) = redis::start("") else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let letters = folder.path().join("letters");
+    let options = format!("'command' = 'hmset', 'sink.dead-letter.path' = '{}'", letters.display());
+    let ended = run_sql(&format!(
+        "SET 'execution.runtime-mode' = 'streaming'; {} EXECUTE STATEMENT SET BEGIN
+           INSERT INTO h SELECT k, 'tv', 'default', g, SUM(n)
+             FROM (VALUES ('twice', 'tv', 1), ('bad', CAST(NULL AS STRING), 2), ('shared', 'pc', 3)) AS v (k, g, n) GROUP BY k, g;
+           INSERT INTO h VALUES ('shared', 'tv', 'default', 'car', 4); END",
+        table(&redis, "h (k STRING, f STRING NOT NULL, v STRING, g STRING, w INT)", &options)
+    ));
+    assert!(!ended.stderr.contains("different columns"), "{ended:?}");
+    ended.succeeded();
+    assert_eq!(
+        redis.show("HGETALL twice\nEXISTS bad\nHMGET shared tv pc car"),
+        r#"["tv","1"] 0 ["default","3","4"]"#
+    );
+    let letters = std::fs::read_to_string(letters).unwrap();
+    assert!(letters.lines().count() == 1 && letters.contains("default"), "{letters}");
+}
+
+#[test]
 fn the_job_of_the_book_runs() {
     let Some(redis) = redis::start("") else { return };
     let page = std::fs::read_to_string(root().join("docs/book/redis.md")).unwrap();

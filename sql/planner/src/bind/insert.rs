@@ -2,7 +2,6 @@
 
 mod constraints;
 mod outlet;
-mod pairs;
 mod steps;
 
 use arrow_array::ArrayRef;
@@ -19,7 +18,6 @@ use super::names::Names;
 use super::scope::Clause;
 use crate::catalog::Object;
 use crate::logical::Rel;
-use crate::settings::Revision;
 use crate::table::Sink;
 
 impl Binder<'_> {
@@ -140,12 +138,7 @@ impl Binder<'_> {
                 .collect::<Result<_>>()?;
             rel = rel.filter(conditions);
         }
-        let sink = Sink { not_null, on_conflict: insert.on_conflict, ..sink };
-        if planner.settings.revision < Revision::SPLITS_PAIRS {
-            Ok((sink, rel))
-        } else {
-            pairs::split(sink, rel)
-        }
+        Ok((Sink { not_null, on_conflict: insert.on_conflict, ..sink }, rel))
     }
 
     /// For each partition column, the value that `PARTITION` gives it.
