@@ -1,6 +1,7 @@
 //! Kafka tables, with a real broker and registry.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use arrow_array::cast::AsArray;
@@ -234,6 +235,42 @@ fn keys_keep_their_partitions_when_a_topic_of_upserts_gains_more() {
         job.restore_as(&text(3, ", 'sink.pin-partition-count' = 'false'"));
         job.eventually(|_| broker.ends(&name)[2..] != [0, 0, 0], true);
     }
+}
+
+#[test]
+fn statements_of_one_table_share_its_partitions_but_not_its_transactions() {
+    let Some(broker) = broker() else { return };
+    let (name, input) = (broker.topic("shared", 2), broker.topic("input", 1));
+    let text = |inserts: &str| {
+        format!(
+            "SET 'parallelism.default' = '1';
+             CREATE TABLE s (n INT) WITH ('connector' = 'kafka', 'topic' = '{input}', 'properties.bootstrap.servers' = '{0}',
+               'format' = 'csv', 'scan.startup.mode' = 'earliest-offset');
+             CREATE TABLE t (n INT PRIMARY KEY NOT ENFORCED, c BIGINT) WITH ('connector' = 'upsert-kafka', 'topic' = '{name}',
+               'properties.bootstrap.servers' = '{0}', 'key.format' = 'csv', 'value.format' = 'csv',
+               'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = '{name}');
+             EXECUTE STATEMENT SET BEGIN {inserts} END",
+            broker.address
+        )
+    };
+    let (counts, others) =
+        ("INSERT INTO t SELECT n, COUNT(*) FROM s GROUP BY n;", "INSERT INTO t SELECT -n, 0 FROM s;");
+    let keys =
+        || BTreeSet::from_iter(broker.stored(&name, "read_committed").into_iter().map(|one| one.key)).len();
+    let mut job = Script::start(&text(&format!("{counts} {others}")));
+    // Both sinks count the partitions before they have anything to write.
+    let has_count = |checkpoint: PathBuf| {
+        let bytes = std::fs::read(checkpoint.join("_metadata")).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).matches("partition-counts").count() == 2
+    };
+    job.eventually(|job| job.last_checkpoint().is_some_and(has_count), true);
+    job.kill();
+    broker.add_partitions(&name, 6);
+    job.restore_as(&text(&format!("{others} {counts}")));
+    broker.send(&input, 0, (1..=50).map(|n| n.to_string()));
+    job.eventually(|_| keys(), 100);
+    assert_eq!(broker.ends(&name)[2..], [0; 4]);
+    assert!(!job.stderr().contains("Fenced"), "{}", job.stderr());
 }
 
 #[test]

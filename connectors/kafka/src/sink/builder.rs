@@ -13,7 +13,6 @@ use super::cleanup::Written;
 use super::committer::KafkaCommitter;
 use super::guarantee::DeliveryGuarantee;
 use super::leftovers::{Start, TaskName};
-use super::pinned::PinnedCounts;
 use super::producer::{self, Producer};
 use super::serializer::KafkaRecordSerializer;
 use super::transactions::{KafkaCommittable, Settings, Transactions};
@@ -238,6 +237,16 @@ impl SinkOptions {
 }
 
 impl<S> KafkaSink<S> {
+    /// For a further sink of the same declaration, whose transactions need ids of their own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn numbered(mut self, number: u32) -> Self {
+        if !self.options.prefix.is_empty() {
+            self.options.prefix += &format!(".{number}");
+        }
+        KafkaSink { tasks: Arc::default(), ..self }
+    }
+
     /// A task's committer is created first; each task attempt has its own transactions.
     fn transactions<T>(&self, ctx: &OperatorContext, is_new: bool) -> Result<Arc<Transactions>>
     where
@@ -270,7 +279,9 @@ impl<S> KafkaSink<S> {
                 guarantee,
             ),
         };
-        writer.pinned = self.options.pins_partition_count.then(|| PinnedCounts::open(ctx)).transpose()?;
+        if self.options.pins_partition_count {
+            writer.pin_partition_counts()?;
+        }
         Ok(writer)
     }
 }

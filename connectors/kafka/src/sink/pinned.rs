@@ -17,14 +17,16 @@ type Stored = Vec<(String, u32)>;
 
 #[derive(Default)]
 pub struct PinnedCounts {
-    /// By topic: the partitions that it had at the first write, and the most that were seen in this attempt.
+    /// By topic: the partitions that it had at first, and the most that were seen in this attempt.
     topics: BTreeMap<String, (u32, u32)>,
+    /// The sink's topics that have no count yet.
+    idle: Vec<String>,
     state: Option<Rc<dyn StateBackend>>,
 }
 
 impl PinnedCounts {
-    pub fn open(ctx: &OperatorContext) -> Result<Self> {
-        let mut counts = PinnedCounts { state: ctx.state.clone(), ..PinnedCounts::default() };
+    pub fn open(ctx: &OperatorContext, topics: Vec<String>) -> Result<Self> {
+        let mut counts = PinnedCounts { topics: BTreeMap::new(), idle: topics, state: ctx.state.clone() };
         if let Some(state) = &ctx.state {
             state.list(LIST)?.iter().try_for_each(|item| counts.restore(item))?;
         }
@@ -33,31 +35,42 @@ impl PinnedCounts {
 
     fn restore(&mut self, item: &[u8]) -> Result<()> {
         for (topic, count) in decode_value::<Stored>(item).at(|| "state of the Kafka sink".into())? {
-            let count = self.of(&topic).map_or(count, |other| other.min(count));
+            let count = self.topics.get(&topic).map_or(count, |(other, _)| count.min(*other));
             self.topics.insert(topic, (count, count));
         }
         Ok(())
     }
 
-    #[inline]
-    pub fn of(&self, topic: &str) -> Option<u32> {
-        self.topics.get(topic).map(|(pinned, _)| *pinned)
+    pub fn has_idle(&self) -> bool {
+        !self.idle.is_empty()
     }
 
-    /// After a write to a topic that has `now` partitions.
+    pub fn pin_idle(&mut self, mut count_now: impl FnMut(&str) -> u32) {
+        let mut idle = std::mem::take(&mut self.idle);
+        idle.retain(|topic| self.pin(topic, count_now(topic)).is_none());
+        self.idle = idle;
+    }
+
+    /// The partitions to use of a topic that has so many `now`, or 0 if that is not known yet.
     #[inline]
-    pub fn note(&mut self, topic: &str, now: u32) {
+    pub fn pin(&mut self, topic: &str, now: u32) -> Option<u32> {
         match self.topics.get_mut(topic) {
-            Some((pinned, seen)) if now > *seen => {
-                notices::say(&format!(
-                    "topic '{topic}' has {now} partitions now, but keys stay in the first {pinned}, so that their changes stay in order; \
-                     to use more partitions, fill a new topic"
-                ));
-                *seen = now;
+            _ if now == 0 => None,
+            Some((pinned, seen)) if now >= *pinned => {
+                if now > *seen {
+                    notices::say(&format!(
+                        "topic '{topic}' has {now} partitions now, but keys stay in the first {pinned}, so that their changes stay in \
+                         order; to use more partitions, fill a new topic"
+                    ));
+                    *seen = now;
+                }
+                Some(*pinned)
             }
-            Some((pinned, _)) if now >= *pinned => {}
             // Only a new topic of that name has fewer.
-            _ => _ = self.topics.insert(topic.into(), (now, now)),
+            _ => {
+                self.topics.insert(topic.into(), (now, now));
+                Some(now)
+            }
         }
     }
 
@@ -82,12 +95,10 @@ mod tests {
     #[test]
     fn a_topic_keeps_its_first_count_until_it_has_fewer_partitions() {
         let mut counts = PinnedCounts::default();
-        counts.note("totals", 8);
+        assert_eq!([0, 8].map(|now| counts.pin("totals", now)), [None, Some(8)]);
         counts.restore(&stored("partition-counts.v1")).unwrap();
-        counts.note("totals", 8);
-        assert_eq!((counts.of("totals"), counts.of("other")), (Some(3), None));
+        assert_eq!(counts.pin("totals", 8), Some(3));
         assert_eq!(counts.item().unwrap(), stored("partition-counts.v1"));
-        counts.note("totals", 2);
-        assert_eq!(counts.of("totals"), Some(2));
+        assert_eq!([2, 8].map(|now| counts.pin("totals", now)), [Some(2); 2]);
     }
 }

@@ -43,7 +43,7 @@ pub struct KafkaWriter<T, S> {
     /// The next record in the first batch.
     next: usize,
     output: Output,
-    pub(super) pinned: Option<PinnedCounts>,
+    pinned: Option<PinnedCounts>,
     look_at_ms: i64,
 }
 
@@ -179,13 +179,12 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
                 // Kafka has no timestamps before 1970.
                 let timestamp_ms =
                     (timestamp_ms != NO_TIMESTAMP && timestamp_ms >= 0).then_some(timestamp_ms);
-                self.message.pinned_count =
-                    self.pinned.as_ref().and_then(|counts| counts.of(self.message.topic()));
+                if let Some(counts) = &mut self.pinned {
+                    let topic = self.message.topic();
+                    self.message.pinned_count = counts.pin(topic, queue.partition_count(topic));
+                }
                 if queue.push(&self.message, timestamp_ms)? == Sent::Full {
                     return Ok(Progress::Full);
-                }
-                if let Some(counts) = &mut self.pinned {
-                    counts.note(self.message.topic(), queue.partition_count());
                 }
                 self.is_serialized = false;
                 self.next += 1;
@@ -194,6 +193,23 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
             self.next = 0;
         }
         Ok(Progress::AllWritten)
+    }
+
+    pub(super) fn pin_partition_counts(&mut self) -> Result<()> {
+        self.pinned = Some(PinnedCounts::open(&self.ctx, self.serializer.known_topics())?);
+        self.look_in(0);
+        Ok(())
+    }
+
+    /// All tasks must pin the same count, also those whose first record comes after the topic has grown.
+    fn pin_idle_topics(&mut self) -> Result<()> {
+        let Some(counts) = self.pinned.as_mut().filter(|counts| counts.has_idle()) else { return Ok(()) };
+        if let Some(producer) = self.output.producer() {
+            let mut queue = producer.queue()?;
+            counts.pin_idle(|topic| queue.partition_count(topic));
+        }
+        self.look_in(LOOK_MS);
+        Ok(())
     }
 
     fn look_in(&mut self, pause_ms: i64) {
@@ -307,7 +323,7 @@ impl<T: 'static, S: KafkaRecordSerializer<T>> SinkWriter<T> for KafkaWriter<T, S
                 self.look_in(LOOK_MS);
             }
         }
-        Ok(())
+        if self.waiting.is_empty() { self.pin_idle_topics() } else { Ok(()) }
     }
 
     fn poll_prepare(&mut self, end_of_input: bool, cx: &mut Context<'_>) -> Result<Poll<()>> {

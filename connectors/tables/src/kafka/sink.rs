@@ -35,7 +35,6 @@ pub(super) struct Writing {
     /// The key that spreads changes over writers with their own parallelism.
     exchange: Vec<KeyColumn>,
     sink: KafkaSink<Serializer>,
-    notice: Option<String>,
 }
 
 /// The columns of the primary key that can be hashed.
@@ -74,15 +73,7 @@ impl Writing {
             .pin_partition_count(table.pins_partition_count)
             .accept_lost_transactions(table.accepts_lost_transactions)
             .transactional_id_prefix(&table.transaction_prefix);
-        let notice = (table.changelog == Changelog::Upsert && table.topics.len() != 1).then(|| {
-            format!(
-                "if an update gives a row of table '{}' another topic, the old topic keeps it; to delete it there, write each topic \
-                 with its own table and INSERT",
-                table.info.name
-            )
-        });
         Ok(Writing {
-            notice,
             node: table.sink.clone(),
             changelog: table.changelog,
             delivery: match table.guarantee {
@@ -115,9 +106,15 @@ impl Write for Writing {
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {
-        self.notice.iter().for_each(|notice| notices::say(notice));
+        // The planner numbers the statements of a table. With the same transactional ids they would fence each other.
+        let number = uid
+            .rsplit_once("/Sink-")
+            .and_then(|(_, number)| number.parse().ok())
+            .filter(|number| *number > 1);
+        let own =
+            Writing { sink: number.into_iter().fold(self.sink.clone(), KafkaSink::numbered), ..self.clone() };
         let input = if self.exchange.is_empty() { input } else { input.key_by(&self.exchange) };
-        self.node.sink(input.sink_to(self.clone(), &self.node.name), uid);
+        self.node.sink(input.sink_to(own, &self.node.name), uid);
         Ok(())
     }
 }
@@ -132,6 +129,8 @@ pub(super) struct Serializer {
     kinds: Kinds,
     /// Of each row's primary key, in a topic of changes. Without a key they are equal, so one partition gets all.
     hashes: Vec<u64>,
+    /// Until the user is warned that an upsert can move its row to another topic.
+    may_move_rows: bool,
 }
 
 impl Serializer {
@@ -158,6 +157,7 @@ impl Serializer {
             metadata: (metadata, none),
             kinds: Kinds::Same(RowKind::Insert),
             hashes: Vec::new(),
+            may_move_rows: table.changelog == Changelog::Upsert && only.is_none(),
             table,
         })
     }
@@ -172,6 +172,14 @@ impl Serializer {
         }
         self.metadata.1 = Cells::of_columns(&info.metadata, &batch.columns()[info.columns.len()..])?;
         self.kinds = batch.kinds().clone();
+        if self.may_move_rows && (0..batch.len()).any(|row| self.kinds.get(row) == RowKind::UpdateAfter) {
+            self.may_move_rows = false;
+            notices::say(&format!(
+                "if an update gives a row of table '{}' another topic, the old topic keeps it; to delete it there, write each topic \
+                 with its own table and INSERT",
+                info.name
+            ));
+        }
         if self.table.changelog == Changelog::Retract {
             key_hashes(batch, &flat_key(&self.table), &mut self.hashes)?;
         }

@@ -149,7 +149,9 @@ impl Plan {
             node if !node.is_bounded => 0,
             node => 1 + usize::from(!node.retracts()),
         };
-        statements.iter().map(|(at, _)| *at).min_by_key(rank).unwrap_or(statements[0].0)
+        // The sink that has written so far may have state of the table, such as a topic's count of partitions.
+        let is_new = |at: usize, sink: &Sink| self.writers.get(&sink.info.name) != Some(&self.uids[at]);
+        statements.iter().min_by_key(|(at, sink)| (rank(at), is_new(*at, sink))).unwrap_or(&statements[0]).0
     }
 
     /// With those of tables that are merged for the first time. A sink with one of the `former` uids may have waiting changes.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flott_schema::{Error, Result};
 
 use super::partitioner::Partitioner;
-use super::state::{Limits, PARCEL_BYTES};
+use super::state::PARCEL_BYTES;
 use crate::client::{ClientConfig, number};
 use crate::records::Compression;
 
@@ -31,6 +31,32 @@ pub struct Settings {
     pub timeout: Duration,
     pub compression: Compression,
     pub limits: Limits,
+}
+
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// Buffer limits across all partitions.
+    pub waiting_bytes: usize,
+    pub waiting_messages: u64,
+    pub message_bytes: usize,
+    /// Per-batch limits.
+    pub pack_bytes: usize,
+    pub pack_messages: u32,
+    /// What a request's batches and their names may take.
+    pub request_bytes: usize,
+    /// How long a batch waits for more records.
+    pub linger: Duration,
+    /// How long a record may wait for its acknowledgement.
+    pub delivery: Duration,
+    /// Metadata refresh interval: topics may gain partitions.
+    pub refresh: Duration,
+    /// How long a topic may be unknown before it counts as missing.
+    pub propagation: Duration,
+    pub tries: u32,
+    pub pause: Duration,
+    pub partitioner: Partitioner,
+    pub is_idempotent: bool,
+    pub is_transactional: bool,
 }
 
 impl Settings {

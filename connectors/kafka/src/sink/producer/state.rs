@@ -15,7 +15,7 @@ use super::super::failures::{Refused, overdue, refused};
 use super::super::markers::Position;
 use super::super::record::ProducerRecord;
 use super::Sent;
-use super::partitioner::Partitioner;
+use super::settings::Limits;
 use super::topic::{Destination, Member, Topic, Waiting};
 use crate::client::errors::Code;
 use crate::records::{Identity, NO_HEADERS, Pack, Stamp, put_header, put_number};
@@ -26,32 +26,6 @@ const LOOK: Duration = Duration::from_millis(100);
 const ROOMS: usize = 8;
 /// What a request adds to each batch at most, besides the topic's name.
 pub const PARCEL_BYTES: usize = 16;
-
-#[derive(Clone, Debug)]
-pub struct Limits {
-    /// Buffer limits across all partitions.
-    pub waiting_bytes: usize,
-    pub waiting_messages: u64,
-    pub message_bytes: usize,
-    /// Per-batch limits.
-    pub pack_bytes: usize,
-    pub pack_messages: u32,
-    /// What a request's batches and their names may take.
-    pub request_bytes: usize,
-    /// How long a batch waits for more records.
-    pub linger: Duration,
-    /// How long a record may wait for its acknowledgement.
-    pub delivery: Duration,
-    /// Metadata refresh interval: topics may gain partitions.
-    pub refresh: Duration,
-    /// How long a topic may be unknown before it counts as missing.
-    pub propagation: Duration,
-    pub tries: u32,
-    pub pause: Duration,
-    pub partitioner: Partitioner,
-    pub is_idempotent: bool,
-    pub is_transactional: bool,
-}
 
 /// A request other than those to partition leaders.
 #[derive(Debug, PartialEq, Eq)]
@@ -152,9 +126,7 @@ impl State {
         if len > self.limits.message_bytes {
             return Err(Refused::of(message).because(Code::Broker(ResponseError::MessageTooLarge), ""));
         }
-        if self.topics.get(self.last).is_none_or(|topic| *topic.name != *message.topic()) {
-            self.last = self.topic(message.topic());
-        }
+        self.select(message.topic());
         let takes = self.takes(len);
         let topic = &mut self.topics[self.last];
         let at = match topic.place(message, &self.limits.partitioner) {
@@ -176,9 +148,10 @@ impl State {
         Ok(Sent::Queued)
     }
 
-    /// Of the topic of the last message.
-    pub fn partition_count(&self) -> u32 {
-        self.topics.get(self.last).map_or(0, |topic| topic.partitions.len() as u32)
+    /// 0 until the topic is known.
+    #[inline]
+    pub fn partition_count(&mut self, name: &str) -> u32 {
+        self.select(name).partitions.len() as u32
     }
 
     /// Whether a pack has room for a message of this size.
@@ -223,12 +196,21 @@ impl State {
         }
     }
 
+    #[inline]
+    fn select(&mut self, name: &str) -> &Topic {
+        if self.topics.get(self.last).is_none_or(|topic| *topic.name != *name) {
+            self.last = self.topic(name);
+        }
+        &self.topics[self.last]
+    }
+
     #[cold]
     fn topic(&mut self, name: &str) -> usize {
         if let Some(known) = self.topics.iter().position(|topic| *topic.name == *name) {
             return known;
         }
         self.topics.push(Topic::new(name, self.limits.pause));
+        self.is_called = true;
         self.topics.len() - 1
     }
 
@@ -271,7 +253,7 @@ impl State {
             if let Some(until) = topic.rest.left(now).filter(|_| topic.is_stale) {
                 earlier(Some(until));
             } else if topic.is_stale || refresh.is_some_and(|then| then <= now) {
-                creates |= topic.is_stale;
+                creates |= topic.is_stale && (topic.missing_since.is_some() || !topic.partitions.is_empty());
                 topics.insert(topic.name.clone());
             } else {
                 earlier(refresh);

@@ -181,9 +181,10 @@ impl Queue<'_> {
         Ok(sent)
     }
 
-    /// Of the topic of the last message.
-    pub fn partition_count(&self) -> u32 {
-        self.guarded.state.partition_count()
+    /// 0 until the topic is known. The first call looks it up, but does not create it.
+    #[inline]
+    pub fn partition_count(&mut self, topic: &str) -> u32 {
+        self.guarded.state.partition_count(topic)
     }
 }
 
