@@ -82,7 +82,9 @@ impl Span {
                 match history().take_while(|snapshot| snapshot.timestamp_ms >= *ms).last() {
                     Some(first)
                         if first.timestamp_ms > *ms
-                            && first.parent_id.is_some_and(|id| table.snapshot(id).is_none()) =>
+                            && first
+                                .parent_id
+                                .map_or(first.is_cut_off(), |id| table.snapshot(id).is_none()) =>
                     {
                         Err(missing(format!("snapshot between {ms} and {} ms", first.timestamp_ms)))
                     }
@@ -103,13 +105,17 @@ impl Span {
         }
     }
 
-    fn begin(&self, table: &TableMetadata) -> Result<Progress> {
+    fn begin(&self, loaded: &Table) -> Result<Progress> {
+        let table = &*loaded.metadata;
         let (Start::AllRowsOf(version) | Start::With(version) | Start::After(version)) = &self.start;
         let first = self.find(table, version)?;
         let (snapshot, place) = match (&self.start, first) {
             (_, None) => (table.head(&self.branch).map(|head| head.id), None),
             (Start::AllRowsOf(_), Some(first)) => {
                 (Some(first.id), Some(Place { is_whole: true, ..Place::default() }))
+            }
+            (Start::With(_), Some(first)) if first.is_cut_off() => {
+                (Some(first.id), self.appends(loaded, first)?.then(Place::default))
             }
             (Start::With(_), Some(first)) => (first.parent_id, None),
             (Start::After(_), Some(first)) => (Some(first.id), None),
@@ -220,7 +226,7 @@ impl Planner {
             (progress, loaded) => {
                 let table = reading.address.load()?;
                 let is_resumed = progress.is_some() && !matches!(span.then, Then::AppendsEvery(_));
-                let mut next = progress.clone().map_or_else(|| span.begin(&table.metadata), Ok)?;
+                let mut next = progress.clone().map_or_else(|| span.begin(&table), Ok)?;
                 next.check(&table)?;
                 let current = table.metadata.current_schema_id;
                 let schemas = if is_resumed { [next.schema, current] } else { [current, next.schema] };

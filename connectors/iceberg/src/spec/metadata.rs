@@ -210,7 +210,10 @@ impl TableMetadata {
     pub fn since(&self, base: Option<i64>, head: i64) -> Result<Vec<&Snapshot>> {
         let mut found: Vec<_> =
             self.ancestors(head).take_while(|snapshot| Some(snapshot.id) != base).collect();
-        if found.last().map_or(Some(head), |oldest| oldest.parent_id) != base {
+        let oldest = found.last();
+        if oldest.map_or(Some(head), |oldest| oldest.parent_id) != base
+            || oldest.is_some_and(|one| one.is_cut_off())
+        {
             let base = base.map_or("the table's creation".into(), |id| format!("snapshot {id}"));
             return Err(Error::configuration(format!(
                 "the history from {base} to snapshot {head} is incomplete: snapshots have expired, or the table was rolled back"

@@ -41,6 +41,15 @@ impl Snapshot {
     pub fn operation(&self) -> &str {
         self.summary.get("operation").map_or("overwrite", String::as_str)
     }
+
+    /// Whether files preceded it although it names no parent. pyiceberg removes the id of a parent that expires.
+    pub fn is_cut_off(&self) -> bool {
+        let count = |key: &str| self.summary.get(key)?.parse::<u64>().ok();
+        let has_past = count("total-data-files").map_or(self.sequence_number > 1, |total| {
+            total > count("added-data-files").unwrap_or(0) || count("deleted-data-files") > Some(0)
+        });
+        self.parent_id.is_none() && has_past
+    }
 }
 
 /// A branch or a tag.

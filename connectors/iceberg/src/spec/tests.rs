@@ -68,6 +68,26 @@ fn earliest() -> Json {
 }
 
 #[test]
+fn a_snapshot_whose_parent_was_removed_does_not_follow_the_empty_table() {
+    for (summary, sequence_number, is_first) in [
+        (json!({"added-data-files": "2", "total-data-files": "2"}), 3, true),
+        (json!({"total-data-files": "0"}), 1, true),
+        (json!({}), 1, true),
+        (json!({"added-data-files": "1", "total-data-files": "3"}), 0, false),
+        (json!({"added-data-files": "1", "deleted-data-files": "2", "total-data-files": "1"}), 3, false),
+        (json!({}), 3, false),
+    ] {
+        let mut table = earliest();
+        table["current-snapshot-id"] = json!(7);
+        table["snapshots"] = json!([{"snapshot-id": 7, "timestamp-ms": 1, "manifest-list": "list",
+            "sequence-number": sequence_number, "summary": summary}]);
+        let table = TableMetadata::from_json(table).unwrap();
+        assert_eq!(table.since(None, 7).is_ok(), is_first, "{summary}");
+        assert!(table.since(Some(7), 7).unwrap().is_empty());
+    }
+}
+
+#[test]
 fn early_metadata_is_completed_and_unknown_members_are_kept() {
     let metadata = TableMetadata::from_json(earliest()).unwrap();
     assert_eq!((metadata.head(MAIN).unwrap().id, metadata.spec().fields[0].field_id), (7, 1000));
