@@ -53,7 +53,7 @@ struct Index {
     /// How often the rows were compared with a change, before they were indexed.
     scans: usize,
     is_used: bool,
-    /// Whether a block has one entry, for lack of memory. That still serves rows that came in order.
+    /// Whether a block has one entry, for lack of memory. That still serves rows that came in order. Others are sifted.
     is_coarse: bool,
     bounds: Bounds,
     /// The numbers of pages, or the starts of spans. It is empty until the index is built.
@@ -68,6 +68,14 @@ struct Index {
 impl Index {
     fn bytes(&self) -> usize {
         LIST_BYTES + self.bounds.bytes() + BLOCK_BYTES * self.blocks.len()
+    }
+
+    /// Whether the changes would meet so many coarse blocks that reading all once costs less. A few of them decide.
+    fn is_blunt_for(&self, changes: &[Change], limits: &[Limits]) -> bool {
+        let (step, mut found) = (changes.len().div_ceil(SCANS_MAX).max(1), Vec::new());
+        let most = SCANS_MAX * self.blocks.len() / step;
+        let mut sample = changes.iter().step_by(step).flat_map(|change| change.rows());
+        sample.any(|row| self.bounds.find(limits[row as usize], &mut found, most).is_break())
     }
 
     fn place(&self, list: Place, block: u32) -> Place {
@@ -197,7 +205,13 @@ impl Search {
                 *limits =
                     limits_of(&self.condition.operands_for(self.side, 1 - self.side, batch), batch.len());
             }
+            let mut coarse = None;
+            if index.is_coarse && wanted == Wanted::All && index.is_blunt_for(changes, limits) {
+                let fine = self.sift(&index, stored, (key, list), (changes, limits))?;
+                coarse = fine.map(|fine| std::mem::replace(&mut index.bounds, fine));
+            }
             visits = Some(find(&mut index, list, (changes, wanted), limits));
+            index.bounds = coarse.unwrap_or(index.bounds);
         }
         self.bytes += index.bytes();
         self.indexes.insert(name, index);
@@ -267,6 +281,37 @@ impl Search {
             runs.len() > before
         };
         partners.add_if(stored, key, block, wanted).map(drop)
+    }
+
+    /// Reads all blocks, and keeps an entry for each row that one of the changes may meet. `None` if those are too many.
+    fn sift(
+        &mut self,
+        index: &Index,
+        stored: &mut Side,
+        (key, list): (&[u8], Place),
+        (changes, limits): (&[Change], &[Limits]),
+    ) -> Result<Option<Bounds>> {
+        let (mut targets, mut kept) = (Vec::new(), Vec::new());
+        for block in &index.blocks {
+            self.decoded.add_if(stored, key, index.place(list, *block), |row| {
+                targets.push([*block, hash_of(&self.hasher, row)]);
+                true
+            })?;
+            if self.decoded.is_full() || Some(block) == index.blocks.last() {
+                let (mut entries, mut chunk) = (Vec::new(), Bounds::default());
+                self.take_entries(stored, std::mem::take(&mut targets), &mut entries)?;
+                chunk.add(entries);
+                for row in changes.iter().flat_map(|change| change.rows()) {
+                    chunk.take(limits[row as usize], &mut kept, |_| true);
+                }
+                if kept.len() > VISITS_MAX {
+                    return Ok(None);
+                }
+            }
+        }
+        let mut fine = Bounds::default();
+        fine.add(kept);
+        Ok(Some(fine))
     }
 
     /// Reads the blocks that the index lacks.

@@ -194,8 +194,8 @@ fn a_search_finds_the_partners_of_any_changes() {
 
 #[test]
 fn a_change_of_a_hot_key_meets_only_the_blocks_that_inequalities_allow() {
-    // The pool of the second backend is too small for an entry of each row, so only rows in order are found quickly.
-    for (kind, step) in [(BACKENDS[0], 7919), (BACKENDS[1], 1)] {
+    // The pool of the second backend is too small for an entry of each row.
+    for (kind, step) in [(BACKENDS[0], 7919), (BACKENDS[1], 1), (BACKENDS[1], 7919)] {
         for (outer, retracts) in [([false; 2], [false; 2]), ([true; 2], [true, false])] {
             let (near, mut spec) = (Arc::new(Near::default()), join(outer, retracts, None));
             spec.shape.condition = Some(near.clone());
