@@ -36,6 +36,10 @@ impl<T: Started> Queue<T> {
         Some(first)
     }
 
+    pub fn pop_if(&mut self, test: impl FnOnce(&T) -> bool) -> Option<T> {
+        self.0.first().is_some_and(test).then(|| self.pop()).flatten()
+    }
+
     /// Puts the least of the items that start first at the front, unless the front is as small. The layout stays.
     pub fn prefer<K: Ord>(&mut self, mut key: impl FnMut(&T) -> K) {
         let (first, mut least, mut open) =

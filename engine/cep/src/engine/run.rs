@@ -127,10 +127,15 @@ impl<T: Clone + Default> Run<T> {
         while let Some(deadline) = self.deadline(automaton).filter(|deadline| *deadline <= time) {
             let began = self.first_open().1;
             self.wake_early(host, |(_, time)| time <= began);
-            std::mem::swap(&mut self.open.0, &mut scratch.partials);
+            let is_due =
+                |partial: &Partial<T>| partial.leader.time <= began && partial.position() != UNSTARTED;
+            if self.open.0.len() < REORDERED_MIN {
+                std::mem::swap(&mut self.open.0, &mut scratch.partials);
+            }
+            scratch.partials.extend(std::iter::from_fn(|| self.open.pop_if(is_due)));
             for mut partial in scratch.partials.drain(..) {
                 let mut is_left = true;
-                while is_left && partial.leader.time <= began && partial.position() != UNSTARTED {
+                while is_left && is_due(&partial) {
                     match automaton.states[partial.state].kind {
                         Kind::Pending => scratch.ended.push(partial.leader.clone()),
                         Kind::Normal | Kind::Final => host.time_out(&partial.leader.trail, deadline)?,
@@ -418,12 +423,19 @@ impl<T: Clone + Default> Run<T> {
         if let Some(crowd) = &mut self.crowd {
             crowd.forget_before(position);
         }
+        let mut stays = |partial: &mut Partial<T>| {
+            while partial.followers.pop_front_if(|(follower, _)| follower.position < position).is_some() {}
+            partial.position() >= position || partial.promote(host)
+        };
+        while self.open.0.len() >= REORDERED_MIN
+            && let Some(mut partial) = self.open.pop_if(|first| first.position() < position)
+        {
+            if stays(&mut partial) {
+                self.open.push(partial);
+            }
+        }
         if self.open.first_position() < position {
-            self.open.0.retain_mut(|partial| {
-                while partial.followers.pop_front_if(|(follower, _)| follower.position < position).is_some() {
-                }
-                partial.position() >= position || partial.promote(host)
-            });
+            self.open.0.retain_mut(stays);
             self.open.repair();
         }
         while self.waiting.first_position() < position {

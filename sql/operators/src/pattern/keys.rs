@@ -26,6 +26,8 @@ pub struct KeyState {
     pub timer: Option<i64>,
     /// For each partial match, the conditions that were computed for the current row, and those that hold.
     pub answers: Vec<(u64, u64)>,
+    /// The last batch with a row of it, while it is decoded.
+    offered: u64,
 }
 
 impl KeyState {
@@ -80,6 +82,8 @@ pub struct KeyStates {
     /// Keeps its allocations.
     spare: Option<KeyState>,
     batch: u64,
+    /// The last batch of rows. Others are of timers.
+    offered: u64,
     back: u64,
 }
 
@@ -87,7 +91,15 @@ impl KeyStates {
     /// Each key keeps `back` rows before its matches.
     pub fn open(ctx: &OperatorContext, back: u64) -> Result<Self> {
         let table = RecordTable::open(ctx, "matches", &Budget::default())?;
-        Ok(KeyStates { table, residents: HashMap::new(), resident_bytes: 0, spare: None, batch: 0, back })
+        Ok(KeyStates {
+            table,
+            residents: HashMap::new(),
+            resident_bytes: 0,
+            spare: None,
+            batch: 0,
+            offered: 0,
+            back,
+        })
     }
 
     /// The memory of the large keys.
@@ -101,6 +113,11 @@ impl KeyStates {
         self.table.begin()?;
         let slots = self.table.touch_all(keys);
         self.table.fetch().map(|()| (slots, self.table.slots().end))
+    }
+
+    /// Marks this batch as one of rows.
+    pub fn offer(&mut self) {
+        self.offered = self.batch;
     }
 
     /// Begins a listing of all keys.
@@ -132,6 +149,7 @@ impl KeyStates {
             return Ok(resident.state);
         }
         let mut state = self.spare.take().unwrap_or_default();
+        state.offered = 0;
         state.read(value).map(|()| state)
     }
 
@@ -145,6 +163,9 @@ impl KeyStates {
 
     pub fn put(&mut self, slot: u32, mut state: KeyState) -> Result<()> {
         state.log.trim(state.first(self.back));
+        if self.offered == self.batch {
+            state.offered = self.batch;
+        }
         let (bytes, (group, key, old)) =
             (state.log.bytes() + MATCH_BYTES * (state.run.size() + state.run.parked()), self.table.get(slot));
         if bytes >= RESIDENT_BYTES_MIN {
@@ -172,9 +193,12 @@ impl KeyStates {
         resident.state.write(back, table.value_mut(slot))
     }
 
-    /// Hands the large keys to the table, which can spill them. Those of the last batch stay: they may be hot.
+    /// Hands the large keys to the table, which can spill them. Those of the last batch stay, and those of the last
+    /// rows: a hot key would be written and read again after each batch of timers.
     pub fn evict(&mut self) -> Result<()> {
-        for (key, mut resident) in self.residents.extract_if(|_, resident| resident.used < self.batch) {
+        let is_cold =
+            |one: &Resident| one.used < self.batch && (self.offered == 0 || one.state.offered < self.offered);
+        for (key, mut resident) in self.residents.extract_if(|_, resident| is_cold(resident)) {
             self.resident_bytes -= resident.bytes;
             Self::write(&mut self.table, &key, &mut resident, self.back)?;
         }

@@ -100,6 +100,7 @@ impl Recognizing {
         due.iter()
             .for_each(|(group, row)| _ = keys.push(*group, |to| to.extend_from_slice(row.key_and_row().0)));
         let (slots, count) = self.states.begin(&keys)?;
+        self.states.offer();
         let (rows, mut active) = (RowsByKey::new(&slots, count as usize), Vec::new());
         // For programs, all keys advance together, one row each.
         let is_typed = self.matcher.spec.conditions.iter().all(|(_, formula)| formula.typed.is_some());

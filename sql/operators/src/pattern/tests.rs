@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering::Greater;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flott_cep::{AfterMatch, Limits, Pattern};
 use flott_dataflow::columnar::ChangeBatch;
@@ -142,6 +142,22 @@ fn the_end_of_the_input_releases_the_shortest_matches_of_every_key() {
         wanted.sort();
         assert_eq!(found, wanted, "seed {seed}");
     }
+}
+
+#[test]
+fn the_restored_starts_of_a_hot_key_time_out_faster_than_they_began() {
+    let (mut spec, rows) = (rises(AfterMatch::SkipToNext), 40_000);
+    spec.pattern = spec.pattern.within(Duration::from_millis(rows));
+    let (mut driven, began) = (Driven::new(spec, BACKENDS[0], Ttl::default()), Instant::now());
+    // Each odd row ends the start before it, and that match waits for all earlier odd rows.
+    let lines = (0..rows).map(|time| format!("+I 0 {time} {}", 2 * rows - time + 2 * (time % 2) - 2));
+    Vec::from_iter(lines).chunks(1000).for_each(|lines| drop(driven.push(0, lines)));
+    let mut found = driven.signal(Signal::Watermark(rows as i64 - 1)).len();
+    driven.restore();
+    let before = began.elapsed();
+    found += driven.signal(Signal::Watermark(3 * rows as i64)).len();
+    assert_eq!((found as u64, driven.stored_bytes()), (rows / 2, 0));
+    assert!(began.elapsed() < 6 * before, "{:?} after {before:?}", began.elapsed());
 }
 
 #[test]
