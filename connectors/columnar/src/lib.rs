@@ -38,3 +38,8 @@ pub use orc::{Orc, OrcColumns, OrcFiles};
 pub use query::{Bounds, ColumnSurvey, Convert, Sieve, Survey};
 pub use records::TableColumn;
 pub use source::ColumnFiles;
+#[doc(hidden)]
+pub use {
+    nested::with_children,
+    values::{decimal_float, find_column},
+};

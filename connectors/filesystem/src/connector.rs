@@ -170,9 +170,10 @@ fn parse(table: &TableInfo) -> Result<(Reading, Option<Writing>)> {
                 ("null", Null),
             ];
             let avro = Avro::new(&format)?;
+            let kind = Kind::Avro(avro.reader_schema());
             let encoder = AvroFileEncoder::new(avro.schema)
                 .codec(options.choice("avro.codec", &codecs)?.unwrap_or(Snappy));
-            (Kind::Avro, Some(Encoding::Avro(encoder, avro.has_local)))
+            (kind, Some(Encoding::Avro(encoder, avro.has_local)))
         }
         _ => match Format::new(&format)? {
             Format::Raw(raw) if raw.width.is_some() => {

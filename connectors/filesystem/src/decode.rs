@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use arrow_array::{ArrayRef, UInt32Array, new_null_array};
-use flott_avro::{AvroFiles, Value, avro_files};
+use flott_avro::{AvroContainer, AvroFiles, Schema, Value, avro_files};
 use flott_columnar::{ArrowRows, OrcColumns, ParquetColumns, Sieve, TableColumn};
 use flott_connectors::OnBadRecord;
 use flott_connectors::files::{Compression, FileReader, FileSplit, Files, LineDecoder, LineFormat, advice};
@@ -52,7 +52,8 @@ pub fn for_sql(error: Error) -> Error {
 pub enum Kind {
     Lines(Box<Format>),
     Text(Arc<dyn TextFormat>),
-    Avro,
+    /// With the reader schema.
+    Avro(Option<Schema>),
     Parquet,
     Orc,
 }
@@ -156,9 +157,9 @@ impl Decoding {
                 ByKind::Lines(self.lines(path, Lines { format: (**format).clone(), columns }))
             }
             Kind::Text(format) => ByKind::Text(self.lines(path, Text { format: format.clone(), columns })),
-            Kind::Avro => ByKind::Avro(
-                avro_files::<Value>(path).map_format(|avro| avro.project(values::projection(stored))),
-            ),
+            Kind::Avro(schema) => ByKind::Avro(avro_files::<Value>(path).map_format(|avro| {
+                schema.iter().cloned().fold(avro.project(values::projection(stored)), AvroContainer::read_as)
+            })),
             Kind::Parquet => ByKind::Parquet(match self.hive_zone {
                 Some(zone) => ParquetColumns::of_hive(path, zone).table(table).for_query(sieve),
                 None => ParquetColumns::new(path).table(table).for_query(sieve),

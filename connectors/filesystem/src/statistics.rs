@@ -189,7 +189,9 @@ fn of_sample(decoding: &Decoding, stored: &[Column], file: &FileSplit, bytes: f6
     }
     let read_bytes = match reader.snapshot().first().and_then(|split| split.position) {
         // Avro's first block may hold the whole sample.
-        Some(position) if matches!(decoding.kind, Kind::Avro) && position.lines == len as u64 => return None,
+        Some(position) if matches!(decoding.kind, Kind::Avro(_)) && position.lines == len as u64 => {
+            return None;
+        }
         Some(position) => position.offset.max(1) as f64,
         None => content_bytes(file),
     };

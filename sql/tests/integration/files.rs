@@ -1,6 +1,7 @@
 //! What a table's definition and a query's filter mean for its files.
 
 use std::fs;
+use std::path::Path;
 
 use tempfile::tempdir;
 
@@ -120,5 +121,125 @@ fn tasks_do_not_share_a_csv_file_whose_order_decides() {
              WHERE n = 1"
         );
         assert_eq!(BATCH.table(&table, &query).unwrap()[1], sum, "{direction}");
+    }
+}
+
+fn declared(name: &str, columns: &str, folder: &Path, options: &str) -> String {
+    format!(
+        "CREATE TABLE {name} ({columns}) WITH ('connector' = 'filesystem', 'path' = '{}', {options});",
+        folder.display()
+    )
+}
+
+/// Writes a row with the first columns and options, and queries the table `t` that has the second.
+fn read_again(written: [&str; 3], read: [&str; 3]) -> Result<Vec<String>, String> {
+    let folder = tempdir().unwrap();
+    let [old, new] = [("w", written), ("t", read)]
+        .map(|(name, [columns, options, _])| declared(name, columns, folder.path(), options));
+    BATCH
+        .table(&format!("{old}{new}INSERT INTO w SELECT {};", written[2]), read[2])
+        .map(|rows| rows[1..].into())
+}
+
+const PARQUET: &str = "'format' = 'parquet'";
+const AVRO: &str = "'format' = 'avro'";
+
+#[test]
+fn a_column_of_another_type_in_the_file_is_what_cast_makes_of_it() {
+    for (stored, value, wanted) in [
+        ("DOUBLE", "1.005", "DECIMAL(20, 2)"),
+        ("DOUBLE", "1000000000000000.5", "DECIMAL(20, 2)"),
+        ("DOUBLE", "-1234567.1", "DECIMAL(38, 18)"),
+        ("FLOAT", "0.285", "DECIMAL(38, 18)"),
+        ("DECIMAL(38, 18)", "123456789.123456789", "DOUBLE"),
+        ("DECIMAL(38, 30)", "0.7", "DOUBLE"),
+        ("TIME(3)", "01:02:03.456", "TIME(0)"),
+    ] {
+        let value = format!("CAST('{value}' AS {stored})");
+        let query = format!("SELECT COUNT(*) FROM t WHERE v = CAST({value} AS {wanted})");
+        let found =
+            read_again([&format!("v {stored}"), PARQUET, &value], [&format!("v {wanted}"), PARQUET, &query]);
+        assert_eq!(found.unwrap(), ["1"], "{value} as {wanted}");
+    }
+    let error = read_again(["v DOUBLE", PARQUET, "1e30"], ["v DECIMAL(9, 2)", PARQUET, "SELECT * FROM t"])
+        .unwrap_err();
+    assert!(error.contains("1.0E30 does not fit DECIMAL(9, 2)"), "{error}");
+}
+
+#[test]
+fn fields_of_files_are_found_in_another_case_unless_the_table_has_both() {
+    for (format, stored, declared, query, wanted) in [
+        (PARQUET, "r ROW<user_id INT>", "r ROW<userId INT>", "r.userId", "1"),
+        (PARQUET, "r ROW<`Ä` INT>", "r ROW<`ä` INT>", "r.`ä`", "1"),
+        (PARQUET, "r ROW<id INT>", "r ROW<id INT, ID INT>", "r.ID", "NULL"),
+        (AVRO, "R ROW<ID INT>", "r ROW<id INT>", "r.id", "1"),
+        (AVRO, "r ROW<id INT>", "r ROW<id INT>, R ROW<id INT>", "R.id", "NULL"),
+    ] {
+        let found =
+            read_again([stored, format, "ROW(1)"], [declared, format, &format!("SELECT {query} FROM t")]);
+        assert_eq!(found.unwrap(), [wanted], "{declared}");
+    }
+}
+
+#[test]
+fn instants_in_parquet_are_marked_at_any_depth() {
+    let (folder, now) = (tempdir().unwrap(), "TO_TIMESTAMP_LTZ(1500, 3)");
+    let columns = "r ROW<n INT, a ARRAY<TIMESTAMP_LTZ(3)>>, m MAP<INT, TIMESTAMP_LTZ(3)>";
+    let table = declared("t", columns, folder.path(), PARQUET);
+    let script = format!("{table}INSERT INTO t SELECT ROW(1, ARRAY[{now}]), MAP[2, {now}];");
+    let query = format!("SELECT COUNT(*) FROM t WHERE r.a[1] = {now} AND m[2] = {now}");
+    assert_eq!(BATCH.table(&script, &query).unwrap()[1], "1");
+    let file = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
+    let described = BATCH.table("", &format!("DESCRIBE '{}'", file.display())).unwrap().concat();
+    assert_eq!(described.matches("TIMESTAMP_LTZ(3)").count(), 2, "{described}");
+}
+
+#[test]
+fn the_given_avro_schema_resolves_older_files_and_refuses_what_it_cannot_hold() {
+    let with = |fields: &str| {
+        format!(r#"{AVRO}, 'avro.schema' = '{{"type": "record", "name": "r", "fields": [{fields}]}}'"#)
+    };
+    let newer = with(
+        r#"{"name": "amount", "type": "int", "aliases": ["amt"]}, {"name": "fee", "type": "int", "default": 30}"#,
+    );
+    let found =
+        read_again(["amt INT", AVRO, "2"], ["amount INT, fee INT", &newer, "SELECT amount + fee FROM t"]);
+    assert_eq!(found.unwrap(), ["32"]);
+    let found = read_again(["amt INT", AVRO, "2"], ["amt INT", &newer, "SELECT amt FROM t"]);
+    assert_eq!(found.unwrap(), ["2"]);
+    let narrow = with(r#"{"name": "x", "type": "float"}"#);
+    let error =
+        read_again(["x DOUBLE", &narrow, "1e300"], ["x DOUBLE", AVRO, "SELECT x FROM t"]).unwrap_err();
+    assert!(error.contains("is not a valid float"), "{error}");
+}
+
+#[test]
+fn csv_files_are_refused_if_one_name_of_their_headers_would_be_two_columns() {
+    for (headers, wanted) in [
+        (["id,gross,tax", "id,net,tax,gross"], Some("\"gross\" would be read")),
+        (
+            ["id,Netto,Steuer", "id,Steuer,Netto"],
+            Some("would be read as `net` here, but as `tax` in another"),
+        ),
+        (["id,Netto,Steuer", "id,HT,TVA"], None),
+        (["id,x,x", "tax,net,id"], None),
+    ] {
+        let folder = tempdir().unwrap();
+        for (at, header) in headers.iter().enumerate() {
+            let row = vec!["1"; header.split(',').count()].join(",");
+            fs::write(folder.path().join(at.to_string()), format!("{header}\n{row}\n")).unwrap();
+        }
+        let options = "'format' = 'csv', 'csv.header' = 'true'";
+        match (
+            BATCH.table(
+                &declared("t", "id INT, net INT, tax INT", folder.path(), options),
+                "SELECT SUM(net) FROM t",
+            ),
+            wanted,
+        ) {
+            (Ok(rows), None) => assert_eq!(rows[1], "2"),
+            (Err(error), Some(part)) => assert!(error.contains(part), "{error}"),
+            (found, _) => panic!("{headers:?}: {found:?}"),
+        }
     }
 }

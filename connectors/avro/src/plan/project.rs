@@ -56,7 +56,8 @@ impl Plan {
         self.steps.len() - 1
     }
 
-    /// The record gets the wanted fields, in their order. Those that neither schema has are null.
+    /// The record gets the wanted fields, in their order. Without an exact name, the only one in another case counts.
+    /// Those that neither schema has are null.
     fn record(
         &mut self,
         record: RecordStep,
@@ -64,7 +65,14 @@ impl Plan {
         known: &mut Known,
     ) -> RecordStep {
         let names = Names::new(wanted.iter().map(|(name, _)| name.as_str()));
-        let moved = |place: usize| names.position(record.names.get(place)?);
+        let is_absent = |name: &str| record.names.position(name).is_none();
+        let moved = |place: usize| {
+            let name = record.names.get(place)?;
+            let is_alike = |other: &str| other.eq_ignore_ascii_case(name);
+            let alike = || names.iter().position(|wanted| is_alike(wanted) && is_absent(wanted));
+            let is_only = |_: &usize| record.names.iter().filter(|other| is_alike(other)).count() == 1;
+            names.position(name).or_else(|| alike().filter(is_only))
+        };
         let mut fields = record.fields;
         for (step, place) in &mut fields {
             *place = place.and_then(moved);

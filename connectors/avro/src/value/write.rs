@@ -31,7 +31,7 @@ fn put_within(graph: &Graph, id: Id, value: &Value, message: &mut Vec<u8>, depth
         },
         (Shape::Float, value) => match value {
             Value::Float(number) => message.extend(number.to_le_bytes()),
-            _ => message.extend((number(value, &node.shape)? as f32).to_le_bytes()),
+            _ => message.extend(value.as_f32().ok_or_else(|| unfit(value, &node.shape))?.to_le_bytes()),
         },
         (Shape::Double, value) => message.extend(number(value, &node.shape)?.to_le_bytes()),
         (Shape::Text, Value::Text(text)) => delimited(text.as_bytes(), message),

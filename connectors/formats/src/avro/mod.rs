@@ -7,6 +7,7 @@ mod registry;
 mod tests;
 mod write;
 
+use flott_avro::graph::Shape;
 use flott_avro::{Projection, Registry, Schema};
 use flott_schema::{Context, Result};
 
@@ -84,5 +85,15 @@ impl Avro {
             is_debezium,
             registry,
         })
+    }
+
+    /// The given schema, for its aliases and defaults. One that lacks a column would hide that field of a file.
+    pub fn reader_schema(&self) -> Option<Schema> {
+        let (graph, Projection::Record(columns)) = (self.schema.graph(), &self.projection) else {
+            return None;
+        };
+        let Shape::Record(record) = graph.shape(graph.root) else { return None };
+        let has = |name: &str| record.fields.iter().any(|field| field.name.eq_ignore_ascii_case(name));
+        (self.is_given && columns.iter().all(|(name, _)| has(name))).then(|| self.schema.clone())
     }
 }

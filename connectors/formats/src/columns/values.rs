@@ -1,5 +1,7 @@
 //! Columns from and to the [`Value`]s of Avro and Protobuf.
 
+use std::collections::HashSet;
+
 use flott_dataflow::columnar::RowKind;
 use flott_registry::value::{Date, Decimal, Fields, Moment, Projection, TimeOfDay, Value};
 use flott_schema::{Error, Result};
@@ -25,7 +27,10 @@ pub fn projection(columns: &[Column]) -> Projection {
             _ => Projection::Whole,
         }
     }
-    let read = columns.iter().filter(|column| column.ty != Type::Null);
+    // An unread column keeps its field from one whose name differs only in case.
+    let lower = |column: &Column| column.name.to_ascii_lowercase();
+    let names = HashSet::<_>::from_iter(columns.iter().filter(|column| column.ty != Type::Null).map(lower));
+    let read = columns.iter().filter(|column| names.contains(&lower(column)));
     Projection::Record(read.map(|column| (column.name.clone(), of(&column.ty))).collect())
 }
 

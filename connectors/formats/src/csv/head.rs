@@ -6,6 +6,7 @@ use std::hash::Hash;
 use flott_connectors::bad_record::{Undecodable, excerpt};
 use flott_connectors::csv::Fields;
 use flott_connectors::files::{Head, Misfit};
+use flott_dataflow::notices;
 
 use super::{Csv, CsvDecoder};
 use crate::columns::Rows;
@@ -86,7 +87,8 @@ impl CsvDecoder {
             if fields.is_open() {
                 continue;
             }
-            let found = find(names, &fields);
+            let (found, own) =
+                (find(names, &fields), Vec::from_iter(fields.iter().map(|name| name.trim().to_owned())));
             let is_distinct = HashSet::<_>::from_iter(&found).len() == found.len();
             if let Some(positions) = found.iter().copied().collect::<Option<Vec<_>>>().filter(|_| is_distinct)
             {
@@ -94,24 +96,37 @@ impl CsvDecoder {
                 if csv.has_header.is_none() && !declared.is_typed && names.iter().all(|name| name.len() < 2) {
                     break;
                 }
+                csv.headers.add(&own, Some(&positions), names)?;
                 (self.positions, self.width) = (positions, fields.count());
                 self.has_detected_header = csv.has_header.is_none();
                 return Ok(at + 1);
             }
             let is_moved =
                 found.iter().enumerate().any(|(column, field)| field.is_some_and(|field| field != column));
-            first.get_or_insert((at + 1, found.iter().position(Option::is_none).filter(|_| is_moved)));
+            // Any other type would refuse the header as a record.
+            let named = found.iter().zip(names).filter(|(field, name)| field.is_some() && name.len() > 1);
+            if csv.has_header.is_none()
+                && !declared.is_typed
+                && first.is_none()
+                && 2 * named.count() >= names.len()
+            {
+                notices::say(&format!(
+                    "a CSV file begins with {}, which is read as a row; if it is a header, set '{prefix}header' = 'true'",
+                    excerpt(line.bytes)
+                ));
+            }
+            first.get_or_insert((at + 1, found.iter().position(Option::is_none).filter(|_| is_moved), own));
             // A title has one value; spreadsheets pad it with empty fields.
             if names.len() == 1 || fields.iter().filter(|field| !field.trim().is_empty()).count() > 1 {
                 break;
             }
         }
         match first.filter(|_| csv.has_header == Some(true)) {
-            Some((_, Some(missing))) => Err(format!(
+            Some((_, Some(missing), _)) => Err(format!(
                 "the header has no column `{}`, and others are in another order; name the columns as the file does, or read by position with '{prefix}skip-lines' instead of '{prefix}header'",
                 names[missing]
             )),
-            Some((end, None)) => Ok(end),
+            Some((end, None, own)) => csv.headers.add(&own, None, names).map(|()| end),
             None => Ok(begin),
         }
     }

@@ -3,6 +3,7 @@
 mod block;
 mod cut;
 mod head;
+mod headers;
 mod read;
 mod separators;
 mod write;
@@ -37,6 +38,7 @@ pub struct Csv {
     null: Option<String>,
     has_comments: bool,
     has_header: Option<bool>,
+    headers: headers::Headers,
     skipped_lines: usize,
     /// With the lines of units or further names below the header.
     header_lines: usize,
@@ -103,6 +105,7 @@ impl Csv {
             null: options.text(&key("null-literal")).map(String::from),
             has_comments: format.flag("allow-comments")?,
             has_header: options.boolean(&key("header"))?,
+            headers: headers::Headers::default(),
             skipped_lines: options.number(&key("skip-lines"), 0, 1000)?.unwrap_or(0),
             header_lines: options.number(&key("header-lines"), 1, 10)?.unwrap_or(1),
             trims,

@@ -206,7 +206,7 @@ fn put_scalar(kind: &Kind, value: &Value, bytes: &mut Vec<u8>) -> Written {
         (Kind::Bool, Value::Bool(value)) => bytes.push((*value).into()),
         (Kind::Float, Value::Float(number)) => bytes.extend(number.to_le_bytes()),
         (Kind::Float, value) => {
-            bytes.extend((value.as_f64().ok_or_else(|| unfit(value, "number"))? as f32).to_le_bytes())
+            bytes.extend(value.as_f32().ok_or_else(|| unfit(value, "float"))?.to_le_bytes())
         }
         (Kind::Double, value) => {
             bytes.extend(value.as_f64().ok_or_else(|| unfit(value, "number"))?.to_le_bytes())

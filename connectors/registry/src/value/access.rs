@@ -81,6 +81,14 @@ impl Value {
         }
     }
 
+    /// Any number that is within the range of a 32-bit float, rounded to one.
+    #[doc(hidden)]
+    pub fn as_f32(&self) -> Option<f32> {
+        self.as_f64()
+            .filter(|value| !value.is_finite() || (*value as f32).is_finite())
+            .map(|value| value as f32)
+    }
+
     /// A decimal, or an integer as a decimal.
     pub fn as_decimal(&self) -> Option<Decimal> {
         match self {
