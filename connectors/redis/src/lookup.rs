@@ -135,6 +135,14 @@ impl RedisLookup {
         for (role, word) in whole.map_or(words, |at| &words[at..=at]) {
             let Value::BulkString(bytes) = word else { return Err(unexpected("a lookup").message().into()) };
             match self.layout.part(*role) {
+                // Redis 7.0 writes the score 19.99 as 19.989999999999998.
+                Some(Part::Column(at))
+                    if (self.layout.command.holds, *role) == (Holds::Scores, Role::Value)
+                        && matches!(self.decoded[*at].ty, Type::Decimal(..))
+                        && let Ok(score) = utf8(bytes)?.parse::<f64>() =>
+                {
+                    column(&mut self.codec, score.to_string().as_bytes(), *at, rows)?
+                }
                 Some(Part::Column(at)) => column(&mut self.codec, bytes, *at, rows)?,
                 Some(Part::Json) => return self.codec.json.decode(utf8(bytes)?, rows),
                 _ => {

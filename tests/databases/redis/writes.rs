@@ -247,6 +247,18 @@ fn rows_of_hmset_that_are_written_by_pairs_mean_the_same() {
 }
 
 #[test]
+fn a_score_reads_back_as_its_decimal_and_one_that_redis_rounds_is_named() {
+    let Some(redis) = redis::start("") else { return };
+    let scores = table(&redis, "z (k STRING, score DECIMAL(38, 18), m STRING)", "'command' = 'zadd'");
+    let ended = run_sql(&format!(
+        "{scores} INSERT INTO z VALUES ('z', 19.99, 'a'), ('z', 9007199254740993, 'b');
+         SELECT z.score FROM (SELECT 'z' AS k, 'a' AS m, PROCTIME() AS now) l JOIN z FOR SYSTEM_TIME AS OF l.now ON z.k = l.k AND z.m = l.m"
+    ));
+    assert!(ended.stderr.contains("rounds 9007199254740993."), "{ended:?}");
+    assert!(ended.stdout.contains("19.990000000000000000"), "{ended:?}");
+}
+
+#[test]
 fn the_job_of_the_book_runs() {
     let Some(redis) = redis::start("") else { return };
     let page = std::fs::read_to_string(root().join("docs/book/redis.md")).unwrap();

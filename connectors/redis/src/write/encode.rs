@@ -3,6 +3,8 @@
 use flott_connector_base::columns::Cells;
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::RowKind;
+use flott_types::Type;
+use flott_types::text::parse_decimal;
 
 use super::expiry::{Expiry, Words};
 use super::owners::{Field, Owners};
@@ -44,12 +46,14 @@ pub struct Encoder {
     word: Vec<u8>,
     pub owners: Owners,
     fields: Vec<Option<Field>>,
+    /// The first exact number that Redis will round.
+    pub rounded: Option<String>,
 }
 
 impl Encoder {
     pub fn new(encoding: Encoding) -> Self {
         let (key, word, owners, fields) = Default::default();
-        Encoder { encoding, expiry: None, key, word, owners, fields }
+        Encoder { encoding, expiry: None, key, word, owners, fields, rounded: None }
     }
 
     pub fn set_time(&mut self, now_ms: i64) {
@@ -93,6 +97,9 @@ impl Encoder {
             (Effect::Count, _) if has_no_value => return Ok(()),
             (_, Holds::Stream) => row.entry(key, max_length.as_deref(), out)?,
             (_, holds) => {
+                if (holds == Holds::Scores || command.name.ends_with("FLOAT")) && self.rounded.is_none() {
+                    self.rounded = row.rounded()?;
+                }
                 match holds {
                     Holds::Fields if *keeps_existing => out.command("HSETNX", key, 2),
                     Holds::Scores if *keeps_existing => out.command("ZADD", key, 3).word(b"NX"),
@@ -161,6 +168,21 @@ impl Row<'_> {
             return Err(format!("a value has {} bytes, and Redis takes 512 MiB", word.len()));
         }
         Ok(word)
+    }
+
+    /// The value, if it is an exact number that no double is read as.
+    fn rounded(&mut self) -> Result<Option<String>, String> {
+        let layout = self.layout;
+        let Some(part @ Part::Column(at)) = layout.part(Role::Value) else { return Ok(None) };
+        let scale = match layout.columns[*at].ty {
+            Type::BigInt => 0,
+            Type::Decimal(16.., scale) => scale,
+            _ => return Ok(None),
+        };
+        let word = Some(self.word(part)?).filter(|word| word.len() > f64::DIGITS as usize);
+        let Some(exact) = word.map(String::from_utf8_lossy) else { return Ok(None) };
+        let shortest = exact.parse::<f64>().unwrap_or(f64::NAN).to_string();
+        Ok((parse_decimal(&shortest, 38, scale) != parse_decimal(&exact, 38, scale)).then(|| exact.into()))
     }
 
     fn negated(&mut self, part: &Part) -> Result<&[u8], String> {

@@ -10,6 +10,7 @@ use flott_connector_base::write::fence::task_id;
 use flott_connector_base::write::{Destination, Refused, WriteClient};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::notices;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::encode::{Encoder, Encoding};
@@ -71,6 +72,7 @@ impl WriteClient for Sender {
         self.pipeline.truncate(0);
         // The row of each request.
         let (mut owners, mut refused) = (Vec::with_capacity(rows.len()), Vec::new());
+        let has_warned = self.encoder.rounded.is_some();
         for row in 0..rows.len() {
             let kind = rows.kinds().get(row);
             if let Err(why) = self.encoder.row(&mut cells, row, kind, &mut self.pipeline) {
@@ -81,6 +83,11 @@ impl WriteClient for Sender {
             if (row + 1).is_multiple_of(ROWS_AHEAD) {
                 self.client.send_ahead(&self.pipeline)?;
             }
+        }
+        if let Some(number) = self.encoder.rounded.as_ref().filter(|_| !has_warned) {
+            notices::say(&format!(
+                "Redis keeps scores and float counters as floats, and so rounds {number}; 'set' and 'hset' keep all digits"
+            ));
         }
         for (answer, row) in self.client.run(&self.pipeline)?.into_iter().zip(owners) {
             refused.extend(answer.err().map(|error| Refused { row, error }));
