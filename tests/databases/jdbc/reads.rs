@@ -213,6 +213,54 @@ fn a_lookup_by_a_key_with_fewer_digits_finds_what_a_scan_joins() {
 }
 
 #[test]
+fn a_lookup_by_a_key_of_another_type_finds_what_a_scan_joins_or_is_refused() {
+    for (db, double, instant) in
+        [(database::postgres(), "float8", true), (database::mysql(), "double", false)]
+    {
+        let Some(db) = db else { continue };
+        db.run(&format!(
+            "CREATE TABLE d (small float4, large {double}, on_day date, spelled varchar(9));
+             INSERT INTO d VALUES (19.99, 0.30000000000000004, '2024-01-02', '7.5'), (19.98, 0.306, '2024-01-03', '1')"
+        ));
+        let mut cases = vec![
+            ("d", "small DECIMAL(10, 2)", "19.99", 1),
+            ("d", "large DECIMAL(10, 2)", "0.30", 1),
+            ("d", "on_day TIMESTAMP(3)", "TIMESTAMP '2024-01-02 00:00:00'", 1),
+            ("d", "on_day TIMESTAMP(3)", "TIMESTAMP '2024-01-02 10:00:00'", 0),
+        ];
+        if instant {
+            // Both passes of 02:30 in October, and 03:30 on the day in March that has no 02:30.
+            db.run(
+                "CREATE TABLE e (seen timestamptz);
+                 INSERT INTO e VALUES ('2024-10-27 00:30+00'), ('2024-10-27 01:30+00'), ('2024-03-31 01:30+00')",
+            );
+            cases.push(("e", "seen TIMESTAMP(3)", "TIMESTAMP '2024-10-27 02:30:00'", 2));
+            cases.push(("e", "seen TIMESTAMP(6)", "TIMESTAMP '2024-03-31 02:30:00'", 0));
+        }
+        let join = |at: usize, (table, column, key, _): (&str, &str, &str, usize)| {
+            let name = column.split(' ').next().unwrap();
+            let from =
+                format!("(SELECT {key} AS k, PROCTIME() AS now) a JOIN d{at} FOR SYSTEM_TIME AS OF a.now b");
+            (
+                format!("CREATE TABLE d{at} ({column}) WITH ({});", db.jdbc(table)),
+                format!("SELECT {at} FROM {from} ON a.k = b.{name}"),
+            )
+        };
+        let (tables, joins): (String, Vec<_>) =
+            cases.iter().enumerate().map(|(at, case)| join(at, *case)).unzip();
+        let wanted = cases.iter().enumerate().flat_map(|(at, case)| vec![at.to_string(); case.3]);
+        let tables = format!("{tables} SET 'table.local-time-zone' = 'Europe/Berlin'");
+        assert_eq!(
+            printed(&tables, "at_case INT", &joins.join(" UNION ALL ")),
+            Vec::from_iter(wanted),
+            "{double}"
+        );
+        let (table, query) = join(0, ("d", "spelled DECIMAL(10, 2)", "7.50", 1));
+        refused(&(table + &query), &["cannot find rows by 'spelled' as DECIMAL(10, 2)", "declare it STRING"]);
+    }
+}
+
+#[test]
 fn awkward_names_stay_names() {
     let Some(db) = database::postgres() else { return };
     db.run(

@@ -60,6 +60,13 @@ fn column_bytes(column: &dyn Array) -> usize {
     }
 }
 
+/// Whether programs write equal values of a type as different texts, such as `7.5` and `7.50`. Integers and dates hardly differ.
+#[doc(hidden)]
+pub fn has_spellings(ty: &Type) -> bool {
+    use Type::*;
+    matches!(ty, Boolean | Float | Double | Decimal(_, 1..) | Time(_) | Timestamp(_) | TimestampLtz(_))
+}
+
 /// The items at these positions.
 pub fn picked<T: Clone>(items: &[T], positions: &[usize]) -> Vec<T> {
     positions.iter().map(|at| items[*at].clone()).collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use arrow_array::ArrayRef;
-use flott_connector_base::columns::{Cells, picked, to_decode};
+use flott_connector_base::columns::{Cells, has_spellings, picked, to_decode};
 use flott_connector_base::options::Options;
 use flott_connectors::bad_record::BadRecords;
 use flott_dataflow::columnar::ChangeBatch;
@@ -70,6 +70,7 @@ fn is_lossy(kind: &Kind, ty: &Type) -> bool {
         (Kind::Float32 | Kind::Float64, Type::Decimal(..))
         | (Kind::Float64, Type::Float)
         | (Kind::Json, _) => true,
+        (Kind::String, ty) => has_spellings(ty),
         _ => false,
     }
 }

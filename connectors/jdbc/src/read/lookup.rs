@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
+use arrow_select::concat::concat;
 use flott_connector_base::columns::{Cells, to_decode};
 use flott_connector_base::options::Options;
 use flott_connectors::OnBadRecord;
 use flott_connectors::bad_record::BadRecords;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
-use flott_types::Column;
 use flott_types::lookup::{Found, KeyLookup, LookupClient};
+use flott_types::{Column, Type};
 
 use super::rows::Rows;
 use crate::table::Table;
@@ -42,20 +43,32 @@ impl KeyLookup for TableLookup {
         let mut connection = self.table.server.connect(false)?;
         let source = self.table.source(&mut *connection)?;
         let key = self.key.iter().map(|at| self.table.field(&source.relation, &self.table.columns[*at]));
+        let (key, mut rows) =
+            (key.collect::<Result<Vec<_>>>()?, Rows::new(&self.table, &source.relation, &self.columns)?);
+        let converted = key.iter().enumerate().filter(|(_, field)| is_converted(field));
         Ok(Box::new(Client {
             connection,
-            key: key.collect::<Result<_>>()?,
-            rows: Rows::new(&self.table, &source.relation, &self.columns)?.with_position(),
+            checked: converted.map(|(at, field)| (at, rows.select(field.clone()))).collect(),
+            key,
+            rows: rows.with_position(),
             from: source.from,
             bad_rows: BadRecords::new(self.on_bad_row.clone(), Arc::default()),
         }))
     }
 }
 
+/// Whether the server compares a key in another type than the declared one. Its collations decide about texts.
+fn is_converted(Field { column, ty }: &Field) -> bool {
+    let are_integers = ty.is_integer() && column.natural.is_integer();
+    !(*ty == column.natural || are_integers || ty.is_nested() || matches!(ty, Type::String | Type::Bytes))
+}
+
 struct Client {
     connection: Box<dyn Connection>,
     from: String,
     key: Vec<Field>,
+    /// The parts of the key that are compared again, each with the field that reads it.
+    checked: Vec<(usize, usize)>,
     rows: Rows,
     bad_rows: BadRecords,
 }
@@ -65,14 +78,21 @@ impl LookupClient for Client {
         let columns =
             self.key.iter().zip(keys.columns()).map(|(field, values)| Cells::new(&field.ty, values));
         let (mut columns, all) = (columns.collect::<Result<Vec<_>>>()?, Vec::from_iter(0..keys.len() as u32));
-        let (fields, keys) = (self.rows.fields.clone(), Values { columns: &mut columns, rows: &all });
+        let (fields, values) = (self.rows.fields.clone(), Values { columns: &mut columns, rows: &all });
         if !all.is_empty() {
             let each = &mut |row: &mut dyn crate::Row| self.rows.push(row, &mut self.bad_rows);
-            self.connection.lookup(&fields, &self.from, &self.key, keys, each)?;
+            self.connection.lookup(&fields, &self.from, &self.key, values, each)?;
         }
         self.bad_rows.flush()?;
         let (rows, selected) = self.rows.finish()?;
         let positions = selected[fields.len()].as_primitive::<Int64Type>().values();
-        Ok(Found { rows, keys: positions.iter().map(|at| *at as u32).collect() })
+        let mut kept = Vec::from_iter(0..rows.len() as u32);
+        for &(part, field) in &self.checked {
+            let both = concat(&[&keys.columns()[part], &selected[field]])?;
+            let both = Cells::new(&self.key[part].ty, &both)?;
+            kept.retain(|row| both.are_equal(positions[*row as usize] as usize, keys.len() + *row as usize));
+        }
+        let keys = kept.iter().map(|row| positions[*row as usize] as u32).collect();
+        Ok(Found { rows: if kept.len() == rows.len() { rows } else { rows.take(kept)? }, keys })
     }
 }

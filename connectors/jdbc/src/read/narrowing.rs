@@ -1,5 +1,6 @@
 //! Keys that are declared with fewer digits than their column has. A lookup must find the rows that a scan reads as equal.
 
+use flott_connector_base::columns::has_spellings;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_types::Type;
 
@@ -14,12 +15,16 @@ pub enum Narrowing {
     Truncated(i64),
     /// The numbers that round to the key at this scale.
     Rounded(u8),
+    /// The same for floats. The server finds some more, which the lookup drops.
+    Near(u8),
 }
 
 impl Narrowing {
     /// `None` if only the key itself is. `is_decimal` tells whether the column holds decimals.
-    pub fn of(Field { column, ty }: &Field, is_decimal: bool) -> Result<Option<Self>> {
+    pub fn of(field: &Field, is_decimal: bool) -> Result<Option<Self>> {
         use Type::{Date, Decimal, Time, Timestamp, TimestampLtz};
+        let Field { column, ty } = field;
+        let is_text = ["char", "text"].iter().any(|word| column.type_name.to_lowercase().contains(word));
         let truncated = |digits: u8| Narrowing::Truncated(10i64.pow(6 - u32::from(digits)) - 1);
         Ok(match (&column.natural, ty) {
             (Timestamp(held) | TimestampLtz(held), Timestamp(read) | TimestampLtz(read)) if read < held => {
@@ -28,18 +33,29 @@ impl Narrowing {
             // The natural type has at most three digits, whatever the column has.
             (Time(held), Time(read)) if read < held || *held == 3 => Some(truncated(*read.min(held))),
             (Timestamp(_), Date) => Some(Narrowing::Truncated(DAY_MICROS - 1)),
-            (TimestampLtz(_), Date) => {
-                return Err(Error::configuration(format!(
-                    "a lookup cannot find rows by '{}' as DATE, since the column is {}",
-                    column.name, column.type_name
-                ))
-                .with_code(ErrorCode::InvalidLookup)
-                .with_remedy(format!("declare it {}, or set 'lookup.cache' = 'FULL'", column.natural)));
-            }
+            (TimestampLtz(_), Date) => return Err(Self::refusal(field)),
+            (Type::String, _) if is_text && has_spellings(ty) => return Err(Self::refusal(field)),
+            (Type::Float | Type::Double, Decimal(_, read)) => Some(Narrowing::Near(*read)),
             (Decimal(_, held), Decimal(_, read)) if column.is_comparable && read >= held => None,
             (_, Decimal(_, read)) if is_decimal => Some(Narrowing::Rounded(*read)),
             _ => None,
         })
+    }
+
+    /// For a key whose rows the server cannot find.
+    pub fn refusal(Field { column, ty }: &Field) -> Error {
+        Error::configuration(format!(
+            "a lookup cannot find rows by '{}' as {ty}, since the column is {}",
+            column.name, column.type_name
+        ))
+        .with_code(ErrorCode::InvalidLookup)
+        .with_remedy(format!("declare it {}, or set 'lookup.cache' = 'FULL'", column.natural))
+    }
+
+    /// The condition for [`Self::Near`]. A `FLOAT` has six exact digits.
+    pub fn is_near(column: &str, key: &str, scale: u8) -> String {
+        let margin = format!("(1e-{scale} + ABS({key}) * 1e-6)");
+        format!("{column} BETWEEN {key} - {margin} AND {key} + {margin}")
     }
 
     /// The condition for [`Self::Rounded`]. Its range lets the server use an index.

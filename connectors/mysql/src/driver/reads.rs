@@ -87,10 +87,13 @@ fn equality(session: &mut Session, from: &str, field: &Field, key: &str) -> Resu
             return Ok(format!("{column} BETWEEN {first} AND {last}"));
         }
         Some(Narrowing::Rounded(scale)) => return Ok(Narrowing::rounds_to(&column, key, scale)),
+        Some(Narrowing::Near(scale)) => return Ok(Narrowing::is_near(&column, key, scale)),
         None => {}
     }
     Ok(match (kind(field), &field.ty) {
         (Kind::Int(_) | Kind::Decimal, Type::Boolean) => format!("({column} <> 0) = {key}"),
+        // The server would widen the column, and not round the key.
+        (Kind::Float, Type::String) => return Err(Narrowing::refusal(field)),
         _ if is_in_seconds => format!("UNIX_TIMESTAMP({column}) = {key}"),
         // The server would take the key for a string within JSON.
         (Kind::Json, _) => format!("CAST(CONVERT({column} USING utf8mb4) AS BINARY) = {key}"),

@@ -3,7 +3,8 @@
 use flott_connector_base::columns::{Cells, picked};
 use flott_jdbc::{Field, Narrowing, Relation, ServerColumn, Values, other_spelling};
 use flott_schema::{Error, ErrorKind, Result};
-use flott_types::Type;
+use flott_types::text::{split_timestamp, to_instant, to_later_instant};
+use flott_types::{Type, ZoneId};
 
 use super::session::Session;
 use super::tables::{has_spellings, is_generated_always, kind};
@@ -20,6 +21,20 @@ const PACKED_ROWS_MIN: usize = 64;
 const NAME_OID: u32 = 19;
 /// The server's message quotes the text that is no boolean.
 const SPELLING_GUARD: &str = "flott: other spelling: ";
+
+/// An array of the seconds after which each local time comes again, if the clocks are set back at any of them.
+fn second_passes(times: &Cells, rows: &[u32], zone: ZoneId) -> Option<String> {
+    let Type::Timestamp(precision) = times.ty else { return None };
+    let delay = |row: usize| {
+        let local = if times.is_null(row) { 0 } else { split_timestamp(times.word(row), precision).0 };
+        to_later_instant(local, zone) - to_instant(local * 1000, 3, zone) / 1000
+    };
+    let delays = Vec::from_iter(rows.iter().map(|row| delay(*row as usize)));
+    delays
+        .iter()
+        .any(|delay| *delay > 0)
+        .then(|| format!("{{{}}}", Vec::from_iter(delays.iter().map(i64::to_string)).join(",")))
+}
 
 impl Session {
     /// Values are sent as the types that the columns had, which may lose digits of the new ones. The description locks the
@@ -263,12 +278,12 @@ impl Session {
             arrays.push(format!("${}::{sent}[]", at + 1));
             names += &format!("c{at}, ");
             let narrowing = if as_written { None } else { Narrowing::of(field, kind == Kind::Numeric)? };
-            let value = format!("k.c{at}::{cast}");
-            matches.push(match (narrowing, &field.column.type_name) {
+            let condition = |value: String| match (narrowing, &field.column.type_name) {
                 (Some(Narrowing::Truncated(micros)), _) => {
                     format!("{column} BETWEEN {value} AND {value} + interval '{micros} microseconds'")
                 }
                 (Some(Narrowing::Rounded(scale)), _) => Narrowing::rounds_to(&column, &value, scale),
+                (Some(Narrowing::Near(scale)), _) => Narrowing::is_near(&column, &value, scale),
                 // An insert drops the spaces beyond the length, but the cast drops any letters.
                 (_, bounded)
                     if as_written && bounded.starts_with("character varying(") && bounded.ends_with(')') =>
@@ -276,7 +291,19 @@ impl Session {
                     format!("{column} = k.c{at}::{bounded} AND rtrim({column}) = rtrim(k.c{at})")
                 }
                 _ => format!("{column} = {value}"),
-            });
+            };
+            let mut found = condition(format!("k.c{at}::{cast}"));
+            if kind == Kind::TimestampTz
+                && !as_written
+                && let Some(delays) = second_passes(cells, keys.rows, self.zone)
+            {
+                self.buffers.push(delays);
+                arrays.push(format!("${}::int8[]", self.buffers.len()));
+                names += &format!("s{at}, ");
+                let later = condition(format!("(k.c{at}::{cast} + k.s{at} * interval '1 second')"));
+                found = format!("({found} OR {later})");
+            }
+            matches.push(found);
         }
         Ok((format!("unnest({}) WITH ORDINALITY AS k ({names}place)", arrays.join(", ")), matches))
     }
