@@ -178,3 +178,23 @@ fn a_limit_on_results_fails_a_scan_and_never_cuts_it() {
     );
     fails(&script, "Limit for result exceeded");
 }
+
+#[test]
+fn a_filter_on_the_sorting_key_keeps_the_fractions_of_its_last_second() {
+    let Some(db) = clickhouse::recent() else { return };
+    db.run(
+        "CREATE TABLE t (at DateTime64(3, 'UTC'), price String) ENGINE = MergeTree ORDER BY at;
+        INSERT INTO t VALUES ('2024-01-01 23:59:59.500', '7.5'), ('2024-01-02 08:00:00', '1')",
+    );
+    let table = format!(
+        "CREATE TABLE t (`at` TIMESTAMP(3), price DECIMAL(5, 2), now AS PROCTIME()) WITH ({});",
+        db.options("t")
+    );
+    let found = printed(&format!(
+        "{table} CREATE TABLE shown WITH ('connector' = 'print') AS SELECT price FROM t WHERE `at` <= TIMESTAMP '2024-01-01 23:59:59.999'"
+    ));
+    assert_eq!(found, ["7.50"]);
+    let lookup =
+        format!("{table} SELECT 1 FROM t a JOIN t FOR SYSTEM_TIME AS OF a.now b ON a.price = b.price");
+    fails(&lookup, "cannot find rows by 'price' as DECIMAL(5, 2)");
+}

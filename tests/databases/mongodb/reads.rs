@@ -32,7 +32,7 @@ fn pushed_filters_keep_every_row_that_the_query_wants() {
         "
         id, noon = ObjectId('63932a00da01604af329e33c'), datetime(2024, 1, 1, 12)
         columns = {
-          'i': [1, Int64(2), 2.0, Decimal128('3'), None], 'm': [Decimal128('1.005'), 1.014, 1, Decimal128('0.995'), 2],
+          'w': [19.99, 0.07], 'i': [1, Int64(2), 2.0, Decimal128('3'), None], 'm': [Decimal128('1.005'), 1.014, 1, Decimal128('0.995'), 2],
           's': [id, str(id), 7, [None], 'A', 'a'], 'd': [float('nan'), 0.1, Decimal128('0.1'), -0.0, 5],
           't': [noon, noon + timedelta(seconds=.5), noon - timedelta(hours=8), Timestamp(1704110400, 1), datetime(2000, 1, 1)]}
         documents = [{name: value} for name, values in columns.items() for value in values]
@@ -46,6 +46,8 @@ fn pushed_filters_keep_every_row_that_the_query_wants() {
         "i > 1 AND i < 3",
         "i IN (1, 3) OR m >= 2",
         "i IS NULL AND s IS NOT NULL",
+        "w = 19.99",
+        "w <= 0.07",
         "m = 1.01",
         "m <= 1.00",
         "s = '63932a00da01604af329e33c'",
@@ -59,7 +61,7 @@ fn pushed_filters_keep_every_row_that_the_query_wants() {
         // Each has a table of its own, since a shared scan would get no filter.
         let table = |at| {
             format!(
-                "CREATE TABLE t{at} (_id INT, i INT, m DECIMAL(5, 2), s STRING, d DOUBLE, t TIMESTAMP(0))
+                "CREATE TABLE t{at} (_id INT, i INT, m DECIMAL(5, 2), w DECIMAL(38, 18), s STRING, d DOUBLE, t TIMESTAMP(0))
                  WITH ({}, 'filter.handling.policy' = '{policy}', 'scan.fetch-size' = '{}');",
                 db.table("c"),
                 at + 50

@@ -223,3 +223,19 @@ fn each_form_that_the_server_maps_alike_gives_the_same_row() {
     ));
     assert_eq!(rows, ["a b 2023-11-14 22:13:20.000 2023-11-14, 3"; 3]);
 }
+
+#[test]
+fn a_number_as_text_keeps_its_digits_and_a_date_has_its_whole_day() {
+    let Some(index) = search::index() else { return };
+    index.create(
+        &json!({"mappings": {"properties": {"price": {"type": "double"}, "seen": {"type": "date"}}}}),
+    );
+    let document = r#"{"n": 1, "price": 12345678901234567890.10, "seen": 1704189600000}"#;
+    index.request("PUT", &format!("/{}/_doc/1?refresh=true", index.name), document);
+    let rows = printed(&format!(
+        "CREATE TABLE t (n INT, price STRING, seen DATE) WITH ({}); {SHOWN}
+         INSERT INTO shown SELECT price, n FROM t WHERE seen = DATE '2024-01-02'",
+        index.options("elasticsearch-7")
+    ));
+    assert_eq!(rows, ["12345678901234567890.10, 1"]);
+}

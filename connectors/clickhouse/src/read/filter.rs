@@ -87,7 +87,8 @@ impl Filter<'_> {
             let bound = |sign, at: i64| {
                 Some(format!("{name} {sign} toDateTime(toUInt32({}))", u32::try_from(at).ok()?))
             };
-            let (from, until) = (bound(">=", seconds - margin), bound("<", seconds + 1 + margin));
+            // An index takes `< t` for `<= t - 1`, which would skip the fractions of the last second.
+            let (from, until) = (bound(">=", seconds - margin), bound("<=", seconds + 1 + margin));
             return match comparison {
                 Greater | GreaterOrEqual => from,
                 Less | LessOrEqual => until,

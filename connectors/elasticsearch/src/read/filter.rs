@@ -117,9 +117,9 @@ impl Target<'_> {
                 let value = values.word(row);
                 return fits(value, *bits).then(|| (value.into(), value.into()));
             }
-            (Field::Date, Type::Date) => return instants(values.word(row) * 86_400),
+            (Field::Date, Type::Date) => return instants(values.word(row) * 86_400, 86_400),
             (Field::Date, Type::Timestamp(precision) | Type::TimestampLtz(precision)) => {
-                return instants(text::split_timestamp(values.word(row), *precision).0);
+                return instants(text::split_timestamp(values.word(row), *precision).0, 1);
             }
             (_, Type::Float | Type::Double) => (values.float(row), 1e-30),
             (_, Type::Decimal(_, scale)) => {
@@ -142,9 +142,9 @@ impl Target<'_> {
     }
 }
 
-/// A second, in milliseconds. Servers differ about times before 1970.
-fn instants(second: i64) -> Option<(Value, Value)> {
-    (1..1 << 36).contains(&second).then(|| ((second * 1000).into(), (second * 1000 + 1000).into()))
+/// Some seconds, in milliseconds. Servers differ about times before 1970.
+fn instants(first: i64, seconds: i64) -> Option<(Value, Value)> {
+    (1..1 << 36).contains(&first).then(|| ((first * 1000).into(), ((first + seconds) * 1000).into()))
 }
 
 fn fits(value: i64, bits: u32) -> bool {
@@ -246,6 +246,13 @@ mod tests {
                 Less,
                 "1970-01-01 00:00:02",
                 range(json!({"lte": 3000, "format": "epoch_millis"})),
+            ),
+            (
+                of("date"),
+                Type::Date,
+                LessOrEqual,
+                "1970-01-02",
+                range(json!({"lte": 172_800_000, "format": "epoch_millis"})),
             ),
             (json!({"type": "date", "format": "yyyy-dd-MM"}), Type::Date, Less, "2024-01-02", Value::Null),
         ] {

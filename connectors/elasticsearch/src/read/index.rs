@@ -12,7 +12,7 @@ use flott_types::connector::TableInfo;
 use flott_types::{Column, Type};
 use serde_json::{Value, json};
 
-use super::mapping::epochs;
+use super::mapping::{are_texts, epochs};
 use super::reshape::Reshaper;
 use super::search::Hit;
 use crate::http::{Answer, Client, Cluster, Request, path_segment};
@@ -63,15 +63,7 @@ impl Index {
         let names = Vec::from_iter(wanted.map(|column| &column.name));
         let source = match names.is_empty() {
             true => json!(false),
-            // To leave out fields, the server parses the document, and so rounds its decimals to doubles.
-            false
-                if any(
-                    columns,
-                    &|ty| matches!(ty, Type::Decimal(digits, _) if u32::from(*digits) > f64::DIGITS),
-                ) =>
-            {
-                whole_source(client, index, columns)?
-            }
+            false if self.needs_all_digits(client, index, columns)? => whole_source(client, index, columns)?,
             false => json!(names),
         };
         let has_times =
@@ -83,6 +75,16 @@ impl Index {
             rows: Rows::new(columns),
             source,
         })
+    }
+
+    /// To leave out fields, the server parses the document, and so rounds its numbers to doubles.
+    fn needs_all_digits(&self, client: &mut Client, index: &str, columns: &[Column]) -> Result<bool> {
+        if any(columns, &|ty| matches!(ty, Type::Decimal(digits, _) if u32::from(*digits) > f64::DIGITS)) {
+            return Ok(true);
+        }
+        let has_text = |column: &&Column| any(std::slice::from_ref(column), &|ty| *ty == Type::String);
+        let texts = Vec::from_iter(columns.iter().filter(has_text).cloned());
+        Ok(!texts.is_empty() && !are_texts(client, index, &texts, &self.describe())?)
     }
 }
 

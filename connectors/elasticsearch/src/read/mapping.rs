@@ -43,14 +43,10 @@ impl Mapping {
         columns: &[Column],
         what: &str,
     ) -> Result<Option<Mapping>> {
-        match client.send(&Request::get(&format!("/{}/_mapping", path_segment(index))))? {
-            Answer { status: 403, .. } => Ok(None),
-            answer => {
-                let mut mapping = Mapping::new(&answer.parsed(what)?, index, columns);
-                mapping.follow_settings(client, index, what)?;
-                Ok(Some(mapping))
-            }
-        }
+        let Some(indices) = mappings(client, index, what)? else { return Ok(None) };
+        let mut mapping = Mapping::new(&indices, index, columns);
+        mapping.follow_settings(client, index, what)?;
+        Ok(Some(mapping))
     }
 
     /// An index may limit the length of all its keywords. Its mode `logsdb` does so by default.
@@ -87,13 +83,17 @@ impl Mapping {
     }
 }
 
+/// Of each index. `None` if the user may not see them.
+fn mappings(client: &mut Client, index: &str, what: &str) -> Result<Option<Map<String, Value>>> {
+    match client.send(&Request::get(&format!("/{}/_mapping", path_segment(index))))? {
+        Answer { status: 403, .. } => Ok(None),
+        answer => answer.parsed(what).map(Some),
+    }
+}
+
 /// The milliseconds in a unit of each date field that takes numbers, by its path. All indices must agree on it.
 pub fn epochs(client: &mut Client, index: &str, what: &str) -> Result<BTreeMap<String, i64>> {
-    let indices: Map<String, Value> =
-        match client.send(&Request::get(&format!("/{}/_mapping", path_segment(index))))? {
-            Answer { status: 403, .. } => return Ok(BTreeMap::new()),
-            answer => answer.parsed(what)?,
-        };
+    let Some(indices) = mappings(client, index, what)? else { return Ok(BTreeMap::new()) };
     let (mut units, mut unread) =
         (BTreeMap::new(), Vec::from_iter(indices.values().map(|index| (String::new(), &index["mappings"]))));
     while let Some((path, spec)) = unread.pop() {
@@ -112,6 +112,15 @@ pub fn epochs(client: &mut Client, index: &str, what: &str) -> Result<BTreeMap<S
         }
     }
     Ok(units.into_iter().filter_map(|(path, unit)| Some((path, unit?))).collect())
+}
+
+/// Whether all indices map the columns as texts or times, and so not as numbers or objects.
+pub fn are_texts(client: &mut Client, index: &str, columns: &[Column], what: &str) -> Result<bool> {
+    let Some(indices) = mappings(client, index, what)? else { return Ok(false) };
+    let mut fields = indices
+        .values()
+        .flat_map(|index| columns.iter().filter_map(|column| field(&index["mappings"], &column.name)));
+    Ok(fields.all(|field| matches!(field, Field::Keyword { .. } | Field::Words | Field::Date)))
 }
 
 /// `None` if no document has the field.

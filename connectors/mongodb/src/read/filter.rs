@@ -64,7 +64,9 @@ fn stored(cells: &Cells, row: usize, zone: ZoneId) -> Option<Stored> {
             Stored::Between(value.next_down().into(), value.next_up().into())
         }
         Type::Decimal(_, scale) => {
-            let near = |step| to_decimal128(cells.decimal(row) + step, scale);
+            // A double is read by its shortest digits, and compared by its binary value.
+            let (value, error) = (cells.decimal(row), 10i128.pow(f64::DIGITS));
+            let near = |sign: i128| to_decimal128(value + sign * (1 + value.abs() / error), scale);
             Stored::Between(near(-1)?.into(), near(1)?.into())
         }
         Type::Date => instants(cells.word(row) * DAY_SECONDS, DAY_SECONDS, true),
