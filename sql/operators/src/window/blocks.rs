@@ -9,6 +9,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::memory::Lease;
 use flott_schema::Result;
 
 use super::grid::Grid;
@@ -20,7 +21,7 @@ use crate::state::TimeLog;
 const PARTS: i64 = if cfg!(test) { 2 } else { 8 };
 /// A key group gets blocks once a window has merged so many states for each result.
 const STATES_MIN: usize = if cfg!(test) { 2 } else { 16 };
-/// Of the operator's budget.
+/// Blocks may take this part of the operator's budget, and beyond it what the pool has left.
 const SHARE: usize = 8;
 
 /// The times of its slices, and their states by key.
@@ -42,7 +43,9 @@ pub struct Blocks {
     /// For making blocks. Opening a user's aggregate may start a process.
     spare: Vec<Partials>,
     bytes: usize,
-    bytes_max: usize,
+    own_bytes: usize,
+    ctx: OperatorContext,
+    lease: Option<Lease>,
 }
 
 /// The slices of a key group.
@@ -129,7 +132,9 @@ impl Blocks {
             caches: vec![Cache::Without(i64::MIN); ctx.task.key_groups().end as usize],
             spare: Vec::new(),
             bytes: 0,
-            bytes_max: ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes() / SHARE),
+            own_bytes: ctx.state.as_ref().map_or(usize::MAX, |state| state.budget_bytes() / SHARE),
+            ctx: ctx.clone(),
+            lease: None,
         })
     }
 
@@ -161,14 +166,24 @@ impl Blocks {
             &mut self.spare,
             merged,
         )?;
-        match bytes_of(blocks) {
-            _ if slices.log.first(slices.group).is_none_or(|first| first > end) => {
-                *cache = Cache::Without(end)
-            }
-            bytes if self.bytes + bytes > self.bytes_max => *cache = Cache::Without(end + size),
-            bytes => self.bytes += bytes,
+        let bytes = self.bytes + bytes_of(blocks);
+        let has_ended = slices.log.first(slices.group).is_none_or(|first| first > end);
+        if !has_ended && self.may_hold(bytes) {
+            self.bytes = bytes;
+        } else {
+            self.caches[usize::from(slices.group)] = Cache::Without(if has_ended { end } else { end + size });
+            self.may_hold(self.bytes);
         }
         Ok(())
+    }
+
+    /// Reports the bytes to the pool.
+    fn may_hold(&mut self, bytes: usize) -> bool {
+        if bytes <= self.own_bytes {
+            self.lease = None;
+            return true;
+        }
+        bytes <= self.lease.get_or_insert_with(|| self.ctx.lease()).hold(bytes)
     }
 
     /// Notes how many states a window took for its results.
