@@ -38,6 +38,8 @@ fn a_value_that_does_not_fit_is_refused_also_by_a_lax_server() {
             ("n", Type::Decimal(3, 1), "1.5", "column 'n': \"1.5\" does not fit tinyint"),
             ("d", Type::Double, "NaN", "column 'd': \"NaN\" does not fit double"),
             ("e", Type::Int, "7", "column 'e'"),
+            ("e", Type::Int, "1", "it is no label"),
+            ("e", Type::String, "1", "it is no label"),
             ("at", Type::String, "yesterday", "'yesterday'"),
             ("j", Type::String, "{", "j"),
             ("needed", Type::Int, "NULL", "'needed'"),
@@ -52,6 +54,30 @@ fn a_value_that_does_not_fit_is_refused_also_by_a_lax_server() {
         assert_eq!(db.value("SELECT COUNT(*) FROM t"), "0");
         db.run("ALTER TABLE t DROP n");
         assert_fails(table.declare(&[("n", Type::Int)]).append(&["1"]), Configuration, "Unknown column 'n'");
+    }
+}
+
+#[test]
+fn columns_that_are_widened_under_a_sink_get_whole_values() {
+    for db in both() {
+        db.run("CREATE TABLE t (at DATE, f FLOAT)");
+        let mut table = Table::open(&db, "t", "");
+        for (name, ty, [before, after], widened, wanted) in [
+            (
+                "at",
+                Type::Timestamp(3),
+                ["2024-01-01 23:59:59.999", "2024-01-02 10:30:00.250"],
+                "DATETIME(3)",
+                "2024-01-01 00:00:00.000,2024-01-02 10:30:00.250",
+            ),
+            ("f", Type::Double, ["0.5", "1.23456789012"], "DOUBLE", "0.5,1.23456789012"),
+        ] {
+            let table = table.declare(&[(name, ty)]);
+            table.append(&[before]).unwrap();
+            db.run(&format!("ALTER TABLE t MODIFY {name} {widened}"));
+            table.append(&[after]).unwrap();
+            assert_eq!(db.value(&format!("SELECT GROUP_CONCAT({name} ORDER BY {name}) FROM t")), wanted);
+        }
     }
 }
 

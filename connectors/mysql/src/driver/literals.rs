@@ -214,12 +214,14 @@ impl Literal {
             // A number would be a label's position, and would keep the server from using an index on text.
             _ if is_text(kind) => {
                 out.push('\'');
+                let start = out.len();
                 match cells.ty {
                     Type::Boolean if !matches!(kind, Kind::Enum | Kind::Json) => {
                         text::write_integer(cells.word(row), out)
                     }
                     _ => cells.write(row, ' ', out),
                 }
+                self.check_label(&out[start..])?;
                 out.push('\'');
             }
             Type::Decimal(_, scale) => {
@@ -232,7 +234,12 @@ impl Literal {
                 number if !number.is_finite() => return Err("the server has no such number"),
                 number if is_integer(kind) && number.fract() != 0.0 => return Err(FRACTION),
                 // The server compares a FLOAT as the DOUBLE that it is exactly.
-                number if kind == Kind::Float && (number as f32).is_finite() => {
+                // It rounds a stored DOUBLE itself, unless the column has been widened since.
+                number
+                    if kind == Kind::Float
+                        && (self.purpose != Purpose::Store || cells.ty == Type::Float)
+                        && (number as f32).is_finite() =>
+                {
                     text::write_double((number as f32).into(), out)
                 }
                 _ => cells.write(row, ' ', out),
@@ -268,7 +275,7 @@ impl Literal {
                 documents::write(text, self.has_escapes, out);
                 return Ok(());
             }
-            _ if self.purpose == Purpose::Store => {}
+            _ if self.purpose == Purpose::Store => self.check_label(text)?,
             Kind::Date | Kind::DateTime | Kind::Timestamp => match Wire::DateTime.text(text.as_bytes()) {
                 Value::DateTime(DateTime { year: ..10_000, month: ..13, day: ..32, .. }) => {}
                 _ if text::parse_timestamp(text, 6).is_some() => {}
@@ -288,6 +295,19 @@ impl Literal {
         }
         quote::write_text(text, self.has_escapes, out);
         Ok(())
+    }
+
+    /// The server stores a number that is no label as the label at that position.
+    #[inline]
+    fn check_label(&self, text: &str) -> Result<(), Unfit> {
+        let is_position = || {
+            text.trim().parse::<u64>().is_ok()
+                && !self.column.labels.iter().any(|label| label == text.trim_end_matches(' '))
+        };
+        match (self.column.kind, self.purpose) {
+            (Kind::Enum | Kind::Set, Purpose::Store) if is_position() => Err("it is no label"),
+            _ => Ok(()),
+        }
     }
 
     /// The bits of a `SET`, which stores its labels once each, and in its own order.
@@ -349,8 +369,13 @@ impl Literal {
             return if moment.year > 1900 { Ok(()) } else { Err("its year is out of range") };
         }
         out.push('\'');
-        if is_date || kind == Kind::Date && !is_compared {
+        if is_date || kind == Kind::Date && self.purpose == Purpose::Delete {
             moment.write_date(out);
+        } else if kind == Kind::Date && !is_compared {
+            // The column may have become a DATETIME since. A DATE drops the time, but rounds its fraction first.
+            let is_last = seconds.rem_euclid(86_400) == 86_399;
+            let micros = if is_last { 0 } else { moment.micros };
+            DateTime { micros, ..moment }.write(if micros == 0 { 0 } else { 6 }, out);
         } else {
             let digits =
                 [0, 3].into_iter().find(|digits| moment.micros.is_multiple_of(10u32.pow(6 - digits)));
