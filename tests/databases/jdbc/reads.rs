@@ -220,11 +220,15 @@ fn a_lookup_by_a_key_of_another_type_finds_what_a_scan_joins_or_is_refused() {
         let Some(db) = db else { continue };
         db.run(&format!(
             "CREATE TABLE d (small float4, large {double}, on_day date, spelled varchar(9));
-             INSERT INTO d VALUES (19.99, 0.30000000000000004, '2024-01-02', '7.5'), (19.98, 0.306, '2024-01-03', '1')"
+             INSERT INTO d VALUES (19.99, 0.30000000000000004, '2024-01-02', '7.5'), (19.98, 0.306, '2024-01-03', '1'),
+               (99.99, 9999999999999, NULL, NULL), (100, 10000000000000, NULL, NULL)"
         ));
         let mut cases = vec![
             ("d", "small DECIMAL(10, 2)", "19.99", 1),
             ("d", "large DECIMAL(10, 2)", "0.30", 1),
+            // The next row does not fit these, so it must not be fetched.
+            ("d", "small DECIMAL(4, 2)", "99.99", 1),
+            ("d", "large DECIMAL(13, 0)", "CAST(9999999999999 AS DECIMAL(13, 0))", 1),
             ("d", "on_day TIMESTAMP(3)", "TIMESTAMP '2024-01-02 00:00:00'", 1),
             ("d", "on_day TIMESTAMP(3)", "TIMESTAMP '2024-01-02 10:00:00'", 0),
         ];

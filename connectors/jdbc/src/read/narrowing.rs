@@ -15,8 +15,8 @@ pub enum Narrowing {
     Truncated(i64),
     /// The numbers that round to the key at this scale.
     Rounded(u8),
-    /// The same for floats. The server finds some more, which the lookup drops.
-    Near(u8),
+    /// The same for floats with so many exact digits. The server finds some more, which the lookup drops.
+    Near { scale: u8, digits: u32 },
 }
 
 impl Narrowing {
@@ -35,7 +35,8 @@ impl Narrowing {
             (Timestamp(_), Date) => Some(Narrowing::Truncated(DAY_MICROS - 1)),
             (TimestampLtz(_), Date) => return Err(Self::refusal(field)),
             (Type::String, _) if is_text && has_spellings(ty) => return Err(Self::refusal(field)),
-            (Type::Float | Type::Double, Decimal(_, read)) => Some(Narrowing::Near(*read)),
+            (Type::Float, &Decimal(_, scale)) => Some(Narrowing::Near { scale, digits: f32::DIGITS }),
+            (Type::Double, &Decimal(_, scale)) => Some(Narrowing::Near { scale, digits: f64::DIGITS }),
             (Decimal(_, held), Decimal(_, read)) if column.is_comparable && read >= held => None,
             (_, Decimal(_, read)) if is_decimal => Some(Narrowing::Rounded(*read)),
             _ => None,
@@ -52,9 +53,9 @@ impl Narrowing {
         .with_remedy(format!("declare it {}, or set 'lookup.cache' = 'FULL'", column.natural))
     }
 
-    /// The condition for [`Self::Near`]. A `FLOAT` has six exact digits.
-    pub fn is_near(column: &str, key: &str, scale: u8) -> String {
-        let margin = format!("(1e-{scale} + ABS({key}) * 1e-6)");
+    /// The condition for [`Self::Near`].
+    pub fn is_near(column: &str, key: &str, scale: u8, digits: u32) -> String {
+        let margin = format!("(5e-{} + ABS({key}) * 1e-{digits})", scale + 1);
         format!("{column} BETWEEN {key} - {margin} AND {key} + {margin}")
     }
 

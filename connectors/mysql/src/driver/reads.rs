@@ -87,7 +87,9 @@ fn equality(session: &mut Session, from: &str, field: &Field, key: &str) -> Resu
             return Ok(format!("{column} BETWEEN {first} AND {last}"));
         }
         Some(Narrowing::Rounded(scale)) => return Ok(Narrowing::rounds_to(&column, key, scale)),
-        Some(Narrowing::Near(scale)) => return Ok(Narrowing::is_near(&column, key, scale)),
+        Some(Narrowing::Near { scale, digits }) => {
+            return Ok(Narrowing::is_near(&column, key, scale, digits));
+        }
         None => {}
     }
     Ok(match (kind(field), &field.ty) {

@@ -283,7 +283,9 @@ impl Session {
                     format!("{column} BETWEEN {value} AND {value} + interval '{micros} microseconds'")
                 }
                 (Some(Narrowing::Rounded(scale)), _) => Narrowing::rounds_to(&column, &value, scale),
-                (Some(Narrowing::Near(scale)), _) => Narrowing::is_near(&column, &value, scale),
+                (Some(Narrowing::Near { scale, digits }), _) => {
+                    Narrowing::is_near(&column, &value, scale, digits)
+                }
                 // An insert drops the spaces beyond the length, but the cast drops any letters.
                 (_, bounded)
                     if as_written && bounded.starts_with("character varying(") && bounded.ends_with(')') =>
