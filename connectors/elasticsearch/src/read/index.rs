@@ -12,7 +12,7 @@ use flott_types::connector::TableInfo;
 use flott_types::{Column, Type};
 use serde_json::{Value, json};
 
-use super::mapping::{are_texts, epochs};
+use super::mapping::{epochs, may_spell_numbers};
 use super::reshape::Reshaper;
 use super::search::Hit;
 use crate::http::{Answer, Client, Cluster, Request, path_segment};
@@ -82,9 +82,8 @@ impl Index {
         if any(columns, &|ty| matches!(ty, Type::Decimal(digits, _) if u32::from(*digits) > f64::DIGITS)) {
             return Ok(true);
         }
-        let has_text = |column: &&Column| any(std::slice::from_ref(column), &|ty| *ty == Type::String);
-        let texts = Vec::from_iter(columns.iter().filter(has_text).cloned());
-        Ok(!texts.is_empty() && !are_texts(client, index, &texts, &self.describe())?)
+        Ok(any(columns, &|ty| *ty == Type::String)
+            && may_spell_numbers(client, index, columns, &self.describe())?)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flott_schema::Result;
-use flott_types::Column;
+use flott_types::{Column, Type};
 use serde_json::{Map, Value};
 
 use crate::http::{Answer, Client, Request, path_segment};
@@ -114,20 +114,43 @@ pub fn epochs(client: &mut Client, index: &str, what: &str) -> Result<BTreeMap<S
     Ok(units.into_iter().filter_map(|(path, unit)| Some((path, unit?))).collect())
 }
 
-/// Whether all indices map the columns as texts or times, and so not as numbers or objects.
-pub fn are_texts(client: &mut Client, index: &str, columns: &[Column], what: &str) -> Result<bool> {
-    let Some(indices) = mappings(client, index, what)? else { return Ok(false) };
-    let mut fields = indices
-        .values()
-        .flat_map(|index| columns.iter().filter_map(|column| field(&index["mappings"], &column.name)));
-    Ok(fields.all(|field| matches!(field, Field::Keyword { .. } | Field::Words | Field::Date)))
+/// Whether an index may have a number or an object where these columns have a `STRING`.
+pub fn may_spell_numbers(client: &mut Client, index: &str, columns: &[Column], what: &str) -> Result<bool> {
+    fn within(parent: &Value, columns: &[Column]) -> bool {
+        columns.iter().any(|Column { name, ty }| {
+            spells(name.split('.').fold(parent, |spec, step| &spec["properties"][step]), ty)
+        })
+    }
+    fn spells(spec: &Value, ty: &Type) -> bool {
+        const TEXTS: [&str; 6] = ["keyword", "text", "wildcard", "date", "ip", "binary"];
+        match ty {
+            Type::String => {
+                !spec.is_null()
+                    && !spec["type"]
+                        .as_str()
+                        .is_some_and(|own| own.split('_').any(|word| TEXTS.contains(&word)))
+            }
+            Type::Array(item) => spells(spec, item),
+            Type::Row(fields) => within(spec, fields),
+            Type::Map(_, value) => {
+                spec["properties"].as_object().is_some_and(|all| all.values().any(|one| spells(one, value)))
+            }
+            _ => false,
+        }
+    }
+    let indices = mappings(client, index, what)?.unwrap_or_default();
+    Ok(indices.values().any(|index| within(root(&index["mappings"]), columns)))
+}
+
+fn root(mappings: &Value) -> &Value {
+    // Version 6 has the document type in between.
+    let typed = || mappings.as_object()?.values().find(|inner| inner["properties"].is_object());
+    if mappings["properties"].is_object() { mappings } else { typed().unwrap_or(mappings) }
 }
 
 /// `None` if no document has the field.
 fn field(mappings: &Value, name: &str) -> Option<Field> {
-    // Version 6 has the document type in between.
-    let typed = || mappings.as_object()?.values().find(|inner| inner["properties"].is_object());
-    let root = if mappings["properties"].is_object() { mappings } else { typed().unwrap_or(mappings) };
+    let root = root(mappings);
     let mut spec = root;
     for step in name.split('.') {
         if spec["type"] == "nested" || spec["enabled"] == false {
