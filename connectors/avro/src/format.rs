@@ -44,6 +44,8 @@ pub struct AvroMessages<T> {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reader {
     pub schema: Option<Schema>,
+    /// With a projection: whether the schema gives only its aliases and defaults.
+    pub only_amends: bool,
     pub projection: Option<Projection>,
     pub ignores_trailing_bytes: bool,
 }
@@ -143,7 +145,9 @@ pub(crate) struct Prepared<T> {
 impl<T: Record> Prepared<T> {
     pub fn new(schema: &Schema, reader: &Reader) -> Self {
         let plan = match &reader.projection {
-            Some(projection) => Plan::projected(schema, reader.schema.as_ref(), projection),
+            Some(projection) => {
+                Plan::projected(schema, reader.schema.as_ref(), reader.only_amends, projection)
+            }
             None => Plan::new(schema, reader.schema.as_ref()),
         };
         let ignores_trailing_bytes = reader.ignores_trailing_bytes;

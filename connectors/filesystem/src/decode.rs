@@ -52,7 +52,7 @@ pub fn for_sql(error: Error) -> Error {
 pub enum Kind {
     Lines(Box<Format>),
     Text(Arc<dyn TextFormat>),
-    /// With the reader schema.
+    /// With the schema whose aliases and defaults apply.
     Avro(Option<Schema>),
     Parquet,
     Orc,
@@ -158,7 +158,10 @@ impl Decoding {
             }
             Kind::Text(format) => ByKind::Text(self.lines(path, Text { format: format.clone(), columns })),
             Kind::Avro(schema) => ByKind::Avro(avro_files::<Value>(path).map_format(|avro| {
-                schema.iter().cloned().fold(avro.project(values::projection(stored)), AvroContainer::read_as)
+                schema
+                    .iter()
+                    .cloned()
+                    .fold(avro.project(values::projection(stored)), AvroContainer::amended_by)
             })),
             Kind::Parquet => ByKind::Parquet(match self.hive_zone {
                 Some(zone) => ParquetColumns::of_hive(path, zone).table(table).for_query(sieve),

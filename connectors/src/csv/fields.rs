@@ -38,9 +38,16 @@ pub struct Fields {
     /// The start of a quoted field that the last line did not close.
     open: Option<usize>,
     not_utf8: Option<Utf8Error>,
+    spared: Option<String>,
 }
 
 impl Fields {
+    /// A field without quotes that equals `spared` keeps its escapes, as the null literal `\N` must.
+    #[doc(hidden)]
+    pub fn sparing(spared: Option<String>) -> Self {
+        Fields { spared, ..Fields::default() }
+    }
+
     /// The number of fields.
     #[inline]
     pub fn count(&self) -> usize {
@@ -159,7 +166,9 @@ impl Fields {
         if let Some(inner) = dialect.quote.and_then(|quote| rest.strip_prefix(quote)) {
             return self.copy_quoted(dialect, start, inner, terminator);
         }
-        let escape = dialect.escape.filter(|_| dialect.is_flinks);
+        let is_spared =
+            self.spared.as_deref().is_some_and(|spared| rest.split(dialect.delimiter).next() == Some(spared));
+        let escape = dialect.escape.filter(|_| dialect.is_flinks && !is_spared);
         let next = self.copy_until(dialect.delimiter, escape, dialect.is_flinks, rest);
         self.ranges.push((start, self.text.len(), false));
         Ok(next)

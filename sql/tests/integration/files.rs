@@ -207,6 +207,17 @@ fn the_given_avro_schema_resolves_older_files_and_refuses_what_it_cannot_hold() 
     assert_eq!(found.unwrap(), ["32"]);
     let found = read_again(["amt INT", AVRO, "2"], ["amt INT", &newer, "SELECT amt FROM t"]);
     assert_eq!(found.unwrap(), ["2"]);
+    let unlike = with(
+        r#"{"name": "ID", "type": "long", "default": 7}, {"name": "late", "type": "int"},
+        {"name": "r", "type": {"type": "record", "name": "inner", "fields": [{"name": "a", "type": "int"}]}}"#,
+    );
+    let query = "SELECT id + r.b FROM t WHERE late IS NULL AND r.a IS NULL";
+    let columns = "id INT, r ROW<a INT, b INT>";
+    let found = read_again(
+        [columns, AVRO, "1, ROW(CAST(NULL AS INT), 2)"],
+        [&format!("{columns}, late INT"), &unlike, query],
+    );
+    assert_eq!(found.unwrap(), ["3"]);
     let narrow = with(r#"{"name": "x", "type": "float"}"#);
     let error =
         read_again(["x DOUBLE", &narrow, "1e300"], ["x DOUBLE", AVRO, "SELECT x FROM t"]).unwrap_err();
@@ -218,7 +229,7 @@ fn csv_files_are_refused_if_one_name_of_their_headers_would_be_two_columns() {
     for (headers, wanted) in [
         (["id,gross,tax", "id,net,tax,gross"], Some("\"gross\" would be read")),
         (
-            ["id,Netto,Steuer", "id,Steuer,Netto"],
+            ["id,Netto,Steuer", "id,STEUER,NETTO"],
             Some("would be read as `net` here, but as `tax` in another"),
         ),
         (["id,Netto,Steuer", "id,HT,TVA"], None),
@@ -242,4 +253,13 @@ fn csv_files_are_refused_if_one_name_of_their_headers_would_be_two_columns() {
             (found, _) => panic!("{headers:?}: {found:?}"),
         }
     }
+}
+
+#[test]
+fn a_null_literal_may_begin_with_the_escape_character() {
+    let csv = r"'format' = 'csv', 'csv.null-literal' = '\N', 'csv.escape-character' = '\'";
+    let (columns, row) =
+        ("a STRING, b STRING, c STRING, d INT", r"CAST(NULL AS STRING), '\N', 'N', CAST(NULL AS INT)");
+    let query = r"SELECT COUNT(*) FROM t WHERE a IS NULL AND b = '\N' AND c = 'N' AND d IS NULL";
+    assert_eq!(read_again([columns, csv, row], [columns, csv, query]).unwrap(), ["1"]);
 }

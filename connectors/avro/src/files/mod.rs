@@ -75,6 +75,13 @@ impl AvroContainer<Value> {
         self.reader.projection = Some(projection);
         self
     }
+
+    /// Applies the aliases and defaults of a schema to a projection. Unlike [`Self::read_as`], it refuses and hides nothing.
+    #[doc(hidden)]
+    pub fn amended_by(mut self, schema: Schema) -> Self {
+        self.reader.only_amends = true;
+        self.read_as(schema)
+    }
 }
 
 impl<T: Record> BlockFormat for AvroContainer<T> {

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 
 use super::default::default_value;
+use flott_registry::value::Names;
+
 use super::{Branch, Default, Plan, RecordStep, Step};
 use crate::schema::Schema;
 use crate::schema::graph::{Enum, Field, Graph, Id, Logical, Record, Shape};
@@ -10,12 +12,12 @@ use crate::schema::graph::{Enum, Field, Graph, Id, Logical, Record, Shape};
 impl Plan {
     /// Plans decoding of `writer` messages as `reader`, or as written if there is none.
     pub fn new(writer: &Schema, reader: Option<&Schema>) -> Plan {
-        Plan::of_graphs(writer.graph(), reader.map(Schema::graph))
+        Plan::of_graphs(writer.graph(), reader.map(Schema::graph), false)
     }
 
-    pub(super) fn of_graphs(writer: &Graph, reader: Option<&Graph>) -> Plan {
+    pub(super) fn of_graphs(writer: &Graph, reader: Option<&Graph>, only_amends: bool) -> Plan {
         let reader = reader.unwrap_or(writer);
-        let mut planner = Planner { writer, reader, steps: Vec::new(), known: HashMap::new() };
+        let mut planner = Planner { writer, reader, only_amends, steps: Vec::new(), known: HashMap::new() };
         let root = match std::ptr::eq(writer, reader) {
             true => planner.step(Task::Written(writer.root)),
             false => planner.step(Task::Resolved(writer.root, reader.root)),
@@ -38,6 +40,8 @@ enum Task {
 struct Planner<'a> {
     writer: &'a Graph,
     reader: &'a Graph,
+    /// Whether the reader schema gives only its aliases and defaults.
+    only_amends: bool,
     steps: Vec<Step>,
     known: HashMap<Task, usize>,
 }
@@ -119,16 +123,12 @@ impl<'a> Planner<'a> {
             }
             (_, Shape::Union(_)) => match best(from, reader, to) {
                 Some(wanted) => self.resolve(write, wanted),
+                None if self.only_amends => self.alone(writer, write, Task::Written),
                 None => refuse(format!(
                     "{} matches none of the types that the reader schema has here",
                     from.word()
                 )),
             },
-            (Shape::Int | Shape::Long, Shape::Int | Shape::Long) => Step::Number(logical),
-            (Shape::Int | Shape::Long, Shape::Float | Shape::Double) => Step::NumberAsDouble,
-            (Shape::Float, Shape::Double) => Step::FloatAsDouble,
-            (Shape::Text, Shape::Bytes) => Step::TextAsBytes,
-            (Shape::Bytes, Shape::Text) => Step::BytesAsText,
             (Shape::Array(items), Shape::Array(wanted)) => {
                 let are_weightless = writer.is_weightless(*items);
                 Step::Array { items: self.step(Task::Resolved(*items, *wanted)), are_weightless }
@@ -136,6 +136,15 @@ impl<'a> Planner<'a> {
             (Shape::Map(values), Shape::Map(wanted)) => {
                 Step::Map(self.step(Task::Resolved(*values, *wanted)))
             }
+            (Shape::Record(record), Shape::Record(wanted)) if self.only_amends => {
+                self.amend_record(record, wanted)
+            }
+            _ if self.only_amends => self.alone(writer, write, Task::Written),
+            (Shape::Int | Shape::Long, Shape::Int | Shape::Long) => Step::Number(logical),
+            (Shape::Int | Shape::Long, Shape::Float | Shape::Double) => Step::NumberAsDouble,
+            (Shape::Float, Shape::Double) => Step::FloatAsDouble,
+            (Shape::Text, Shape::Bytes) => Step::TextAsBytes,
+            (Shape::Bytes, Shape::Text) => Step::BytesAsText,
             (Shape::Enum(symbols), Shape::Enum(wanted)) => Step::Enum(resolve_enum(symbols, wanted)),
             (Shape::Record(record), Shape::Record(wanted)) => self.resolve_record(record, wanted),
             (Shape::Fixed(own), Shape::Fixed(wanted)) if own.size != wanted.size => refuse(format!(
@@ -173,6 +182,34 @@ impl<'a> Planner<'a> {
             defaults,
             is_straight,
         })
+    }
+
+    /// Keeps all written fields, renames those that are aliases, and adds the missing ones that have a default.
+    fn amend_record(&mut self, record: &Record, wanted: &Record) -> Step {
+        let (mut names, mut fields, mut defaults) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, field) in record.fields.iter().enumerate() {
+            let is_alias = |other: &&Field| {
+                other.aliases.contains(&field.name)
+                    && record.names.position(&other.name).is_none()
+                    && !names.contains(&&*other.name)
+            };
+            let by_name = wanted.fields.iter().find(|other| other.name == field.name);
+            let other = by_name.or_else(|| wanted.fields.iter().find(is_alias));
+            let task =
+                other.map_or(Task::Written(field.node), |other| Task::Resolved(field.node, other.node));
+            names.push(&*other.unwrap_or(field).name);
+            fields.push((self.step(task), Some(at)));
+        }
+        for field in &wanted.fields {
+            if !names.iter().any(|name| name.eq_ignore_ascii_case(&field.name))
+                && let Ok(default) = self.default(names.len(), field)
+            {
+                names.push(&field.name);
+                defaults.push(default);
+            }
+        }
+        let (names, written) = (Names::new(names), record.names.clone());
+        Step::Record(RecordStep { names, fields, written, is_straight: defaults.is_empty(), defaults })
     }
 
     fn default(&mut self, place: usize, field: &Field) -> Result<Default, String> {

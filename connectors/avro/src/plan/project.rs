@@ -13,9 +13,14 @@ type Known = HashMap<(usize, *const Projection), usize>;
 
 impl Plan {
     /// Like [`Plan::new`], for only the projection. Types that Kafka Connect has named get their meaning.
-    pub fn projected(writer: &Schema, reader: Option<&Schema>, wanted: &Projection) -> Plan {
+    pub fn projected(
+        writer: &Schema,
+        reader: Option<&Schema>,
+        only_amends: bool,
+        wanted: &Projection,
+    ) -> Plan {
         let reader = reader.map(|reader| reader.graph().with_implied());
-        let mut plan = Plan::of_graphs(&writer.graph().with_implied(), reader.as_ref());
+        let mut plan = Plan::of_graphs(&writer.graph().with_implied(), reader.as_ref(), only_amends);
         plan.root = plan.project(plan.root, wanted, &mut Known::new());
         plan
     }

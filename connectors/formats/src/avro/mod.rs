@@ -87,7 +87,7 @@ impl Avro {
         })
     }
 
-    /// The given schema, for its aliases and defaults. One that lacks a column would hide that field of a file.
+    /// The given schema, for its aliases and defaults. One that lacks a column may have that name as an alias.
     pub fn reader_schema(&self) -> Option<Schema> {
         let (graph, Projection::Record(columns)) = (self.schema.graph(), &self.projection) else {
             return None;

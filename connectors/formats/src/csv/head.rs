@@ -109,6 +109,7 @@ impl CsvDecoder {
                 && !declared.is_typed
                 && first.is_none()
                 && 2 * named.count() >= names.len()
+                && csv.headers.warning.set(()).is_ok()
             {
                 notices::say(&format!(
                     "a CSV file begins with {}, which is read as a row; if it is a header, set '{prefix}header' = 'true'",
@@ -187,11 +188,12 @@ fn first_places<T: Eq + Hash>(all: impl Iterator<Item = T>) -> HashMap<T, usize>
     places
 }
 
+pub(super) fn letters(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_uppercase).collect()
+}
+
 /// The field with each name; without an exact match, the only one that differs in case, spaces and punctuation.
 fn find(names: &[String], header: &Fields) -> Vec<Option<usize>> {
-    let letters = |text: &str| -> String {
-        text.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_uppercase).collect()
-    };
     let (exact, mut alike) = (first_places(header.iter()), HashMap::new());
     for (at, field) in header.iter().enumerate() {
         alike.entry(letters(field)).and_modify(|only| *only = None).or_insert(Some(at));

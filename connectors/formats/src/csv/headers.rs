@@ -1,9 +1,11 @@
 //! Compares the headers of a scan's files. One that is read by position may hide that a column has moved.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use flott_schema::sync::lock;
+
+use super::head::letters;
 
 /// Further names are not compared.
 const NAMES_MAX: usize = 10_000;
@@ -16,7 +18,11 @@ struct Use {
 
 /// How each name of a header was read. The tasks of a process share it.
 #[derive(Clone, Default)]
-pub struct Headers(Arc<Mutex<HashMap<String, Use>>>);
+pub struct Headers {
+    uses: Arc<Mutex<HashMap<String, Use>>>,
+    /// Of a first line that may be a header.
+    pub warning: Arc<OnceLock<()>>,
+}
 
 impl Headers {
     /// `positions` has the field of each column, unless the file is read by position.
@@ -28,17 +34,19 @@ impl Headers {
     ) -> Result<(), String> {
         let mut read_as = Vec::from_iter((0..header.len()).map(|at| positions.is_none().then_some(at)));
         positions.into_iter().flatten().zip(0..).for_each(|(field, column)| read_as[*field] = Some(column));
-        let mut counts = HashMap::<&str, usize>::new();
-        header.iter().for_each(|name| *counts.entry(name).or_default() += 1);
-        let mut known = lock(&self.0);
-        for (name, column) in
-            header.iter().zip(read_as).filter(|(name, _)| !name.is_empty() && counts[&***name] == 1)
+        let (keys, mut counts) =
+            (Vec::from_iter(header.iter().map(|name| letters(name))), HashMap::<&str, usize>::new());
+        keys.iter().for_each(|key| *counts.entry(key).or_default() += 1);
+        let mut known = lock(&self.uses);
+        let named = header.iter().zip(&keys).zip(read_as);
+        for ((name, key), column) in
+            named.filter(|((_, key), _)| !key.is_empty() && counts[key.as_str()] == 1)
         {
             let now =
                 Use { column: column.filter(|at| *at < columns.len()), is_by_position: positions.is_none() };
             let shown =
                 |one: Use| one.column.map_or("not at all".into(), |at| format!("as `{}`", columns[at]));
-            match known.get(name) {
+            match known.get(key) {
                 Some(other) if other.column != now.column && (other.is_by_position || now.is_by_position) => {
                     return Err(format!(
                         "the header's \"{name}\" would be read {} here, but {} in another file; name the columns as the \
@@ -47,7 +55,7 @@ impl Headers {
                         shown(*other)
                     ));
                 }
-                None if known.len() < NAMES_MAX => _ = known.insert(name.clone(), now),
+                None if known.len() < NAMES_MAX => _ = known.insert(key.clone(), now),
                 _ => {}
             }
         }

@@ -29,14 +29,14 @@ pub struct CsvDecoder {
 impl CsvDecoder {
     pub fn new(csv: Csv, width: usize) -> Self {
         CsvDecoder {
-            csv,
             positions: (0..width).collect(),
             width,
             has_detected_header: false,
-            fields: Fields::default(),
+            fields: Fields::sparing(csv.null.clone()),
             columns: Vec::new(),
             scalars: Scalars::default(),
             separators: Box::default(),
+            csv,
         }
     }
 
