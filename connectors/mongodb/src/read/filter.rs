@@ -64,9 +64,7 @@ fn stored(cells: &Cells, row: usize, zone: ZoneId) -> Option<Stored> {
             Stored::Between(value.next_down().into(), value.next_up().into())
         }
         Type::Decimal(_, scale) => {
-            // A double is read by its shortest digits, and compared by its binary value.
-            let (value, error) = (cells.decimal(row), 10i128.pow(f64::DIGITS));
-            let near = |sign: i128| to_decimal128(value + sign * (1 + value.abs() / error), scale);
+            let near = |step| to_decimal128(cells.decimal(row) + step, scale);
             Stored::Between(near(-1)?.into(), near(1)?.into())
         }
         Type::Date => instants(cells.word(row) * DAY_SECONDS, DAY_SECONDS, true),
@@ -74,6 +72,16 @@ fn stored(cells: &Cells, row: usize, zone: ZoneId) -> Option<Stored> {
         Type::TimestampLtz(digits) => instants(text::split_timestamp(cells.word(row), digits).0, 1, false),
         _ => Stored::One(cells.word(row).into()),
     })
+}
+
+/// The doubles that may be read as a decimal although they are outside its bounds. The server compares their binary value,
+/// and a column has their shortest digits.
+fn doubles_beside(cells: &Cells, row: usize) -> Vec<Bson> {
+    let Type::Decimal(_, scale) = cells.ty else { return Vec::new() };
+    // Up to 15 digits, a double is closer to them than a bound is.
+    let value = Some(cells.decimal(row)).filter(|value| value.abs() >= 10i128.pow(f64::DIGITS));
+    let nearest = |digits: i128| format!("{digits}e-{scale}").parse().ok().map(Bson::Double);
+    value.into_iter().flat_map(|value| [value - 1, value + 1]).filter_map(nearest).collect()
 }
 
 /// `filters` is not empty.
@@ -107,6 +115,7 @@ pub fn any_of(
 ) -> Option<Document> {
     let (name, mut values, mut filters) = (&column.name, Vec::new(), Vec::new());
     for row in rows {
+        values.extend(doubles_beside(cells, row));
         match stored(cells, row, zone)? {
             Stored::One(value) => values.push(value),
             Stored::Either(one, other) => values.extend([one, other]),
@@ -150,7 +159,8 @@ fn filter(condition: &Condition, columns: &[Column], zone: ZoneId) -> Option<Doc
         }
         Condition::Compare { column, comparison, value } => {
             let column = field(column).filter(|column| column.ty != Type::String)?;
-            let (operator, bound) = match (comparison, stored(&cells(column, value)?, 0, zone)?) {
+            let cells = cells(column, value)?;
+            let (operator, bound) = match (comparison, stored(&cells, 0, zone)?) {
                 (Comparison::NotEqual, Stored::One(value)) => ("$nin", vec![value, Bson::Null].into()),
                 (Comparison::Less, Stored::One(value)) => ("$lt", value),
                 (Comparison::Greater, Stored::One(value)) => ("$gt", value),
@@ -164,7 +174,11 @@ fn filter(condition: &Condition, columns: &[Column], zone: ZoneId) -> Option<Doc
                 ) => ("$gte", low),
                 _ => return None,
             };
-            Some(or_unordered(column, vec![doc! { &column.name: { operator: bound } }]))
+            let doubles = doubles_beside(&cells, 0).into_iter().map(|double| doc! { &column.name: double });
+            Some(or_unordered(
+                column,
+                [doc! { &column.name: { operator: bound } }].into_iter().chain(doubles).collect(),
+            ))
         }
         _ => None,
     }
