@@ -227,12 +227,13 @@ fn the_given_avro_schema_resolves_older_files_and_refuses_what_it_cannot_hold() 
 #[test]
 fn csv_files_are_refused_if_one_name_of_their_headers_would_be_two_columns() {
     for (headers, wanted) in [
-        (["id,gross,tax", "id,net,tax,gross"], Some("\"gross\" would be read")),
+        (["id,gross,tax", "id,net,tax,gross"], Some("\"gross\" is read")),
         (
             ["id,Netto,Steuer", "id,STEUER,NETTO"],
-            Some("would be read as `net` here, but as `tax` in another"),
+            Some("is read as `net` in one file, but as `tax` in another"),
         ),
         (["id,Netto,Steuer", "id,HT,TVA"], None),
+        (["id,Jan,Feb", "id,Feb,Mar"], None),
         (["id,x,x", "tax,net,id"], None),
     ] {
         let folder = tempdir().unwrap();

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use super::default::default_value;
 use flott_registry::value::Names;
 
+use super::default::default_value;
 use super::{Branch, Default, Plan, RecordStep, Step};
 use crate::schema::Schema;
 use crate::schema::graph::{Enum, Field, Graph, Id, Logical, Record, Shape};

@@ -6,7 +6,6 @@ use std::hash::Hash;
 use flott_connectors::bad_record::{Undecodable, excerpt};
 use flott_connectors::csv::Fields;
 use flott_connectors::files::{Head, Misfit};
-use flott_dataflow::notices;
 
 use super::{Csv, CsvDecoder};
 use crate::columns::Rows;
@@ -109,9 +108,8 @@ impl CsvDecoder {
                 && !declared.is_typed
                 && first.is_none()
                 && 2 * named.count() >= names.len()
-                && csv.headers.warning.set(()).is_ok()
             {
-                notices::say(&format!(
+                csv.headers.warn(&format!(
                     "a CSV file begins with {}, which is read as a row; if it is a header, set '{prefix}header' = 'true'",
                     excerpt(line.bytes)
                 ));
