@@ -55,6 +55,11 @@ impl Expr {
         if let ExprKind::Call(name, _) = &self.kind { functions::find(name) } else { None }
     }
 
+    /// Whether it is a call such as `CURRENT_DATE`.
+    pub fn is_clock(&self) -> bool {
+        self.function().is_some_and(|one| one.depends == Depends::Clock)
+    }
+
     /// Whether the same row always gives the same value.
     pub fn is_deterministic(&self) -> bool {
         self.function().is_none_or(|one| matches!(one.depends, Depends::Arguments | Depends::Zone))

@@ -176,6 +176,8 @@ impl Revision {
     pub(crate) const PINS_CONDITIONS: Revision = Revision(17);
     /// A bounded query that scans its own table writes only its final rows.
     pub(crate) const WRITES_FINAL_ROWS: Revision = Revision(18);
+    /// A value such as `NOW()` in the `ON` of an outer join of changes is a column of an input, or is refused.
+    pub(crate) const PINS_OUTER_CONDITIONS: Revision = Revision(19);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -185,7 +187,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::WRITES_FINAL_ROWS
+        Revision::PINS_OUTER_CONDITIONS
     }
 }
 
@@ -268,6 +270,10 @@ impl PlannerSettings {
 
     pub(crate) fn pins_conditions(&self) -> bool {
         self.revision >= Revision::PINS_CONDITIONS
+    }
+
+    pub(crate) fn pins_outer_conditions(&self) -> bool {
+        self.revision >= Revision::PINS_OUTER_CONDITIONS && self.guards_changes()
     }
 
     /// Batch operators have no state that an earlier revision could have stored.

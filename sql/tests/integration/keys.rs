@@ -482,6 +482,53 @@ fn a_random_condition_of_a_subquery_or_an_inner_join_retracts_what_it_passed() {
 }
 
 #[test]
+fn a_random_condition_of_an_outer_join_retracts_what_it_passed() {
+    let folder = Folder::new();
+    let rows = (0..200).map(|id| json!({"id": id, "boss": 2}));
+    let inserts = rows.clone().map(|row| json!({"op": "c", "after": row}));
+    folder.add("all", &Vec::from_iter(inserts.chain(rows.map(|row| json!({"op": "d", "before": row})))));
+    let setup =
+        folder.input("", "") + "CREATE VIEW v (k) AS VALUES (2), (3); SET 'table.exec.batch-size' = '7';";
+    let conditions = [
+        "RAND() < 0.5",
+        "RAND_INTEGER(4) = k",
+        "RAND(id) + RAND(k) < 1",
+        "MOD(EXTRACT(MILLISECOND FROM NOW()) + id + k, 2) = 0",
+        "MOD(EXTRACT(MILLISECOND FROM LOCALTIMESTAMP), 2) = 0 AND RAND() < 0.8",
+    ];
+    let queries: [(_, &[&str]); _] = [
+        ("SELECT id, k FROM t LEFT JOIN v ON boss = k AND ?", &[]),
+        ("SELECT k, id FROM v LEFT JOIN t ON boss = k AND ?", &["2 | NULL", "3 | NULL"]),
+        ("SELECT k, id FROM t FULL JOIN v ON boss = k AND ?", &["2 | NULL", "3 | NULL"]),
+        ("SELECT k FROM v WHERE NOT EXISTS (SELECT * FROM t WHERE boss = k AND ?)", &["2", "3"]),
+        ("SELECT k, (SELECT COUNT(*) FROM t WHERE boss >= k AND ?) FROM v", &["2 | 0", "3 | 0"]),
+        ("SELECT id FROM t WHERE EXISTS (SELECT * FROM v WHERE boss = k AND ?)", &[]),
+    ];
+    let joined = queries.iter().flat_map(|(sql, rows)| conditions.map(|one| (sql.replace('?', one), *rows)));
+    let unnested = "SELECT id, k FROM t LEFT JOIN UNNEST(ARRAY[1, 2]) AS u (k) ON RAND() < 0.3 * k";
+    let wanted = BTreeMap::from_iter(joined.chain([(unnested.to_string(), &[][..])]));
+    check_all("queries", &Vec::from_iter(wanted.keys().map(String::as_str)), |sql| {
+        let rows = Vec::from_iter(wanted[*sql].iter().map(|row| row.to_string()));
+        in_each_way(sql, &[&STREAMING, &FOUR_TASKS], &|way| same_rows(&rows, &way.table(&setup, sql)?[1..]))
+    });
+    let error = STREAMING
+        .table(&setup, "SELECT id FROM t LEFT JOIN v ON boss = k AND RAND(id + k) < 0.5")
+        .unwrap_err();
+    assert!(error.contains("is not deterministic") && error.contains("inner SELECT"), "{error}");
+}
+
+#[test]
+fn an_outer_join_tests_a_pair_at_the_time_of_its_later_row() {
+    // The right row is valid when it arrives, and no longer for the last left rows.
+    let setup = "CREATE TABLE late (id INT) WITH ('connector' = 'datagen', 'rows-per-second' = '2',
+            'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '9');
+        CREATE VIEW rates AS SELECT k, MAX(until_) AS until_ FROM
+            (SELECT 0 AS k, CURRENT_ROW_TIMESTAMP() + INTERVAL '1' SECOND AS until_ FROM late WHERE id = 1) GROUP BY k;";
+    let sql = "SELECT id, k FROM late LEFT JOIN rates ON id * 0 = k AND until_ > NOW() WHERE id IN (1, 9)";
+    same_rows(&["1 | 0".into(), "9 | NULL".into()], &STREAMING.table(setup, sql).unwrap()[1..]).unwrap();
+}
+
+#[test]
 fn the_order_of_arrival_does_not_depend_on_batches() {
     let folder = Folder::new();
     folder.add(

@@ -233,7 +233,7 @@ impl Lowering<'_> {
             Some(_) => left.keys.iter().cloned().map(Key::unordered).collect(),
             None => joined([&left.keys[..], &right.keys[..]], left.types.len(), keys.len(), outer),
         };
-        let retests = retracts != [false; 2] && !rest.iter().all(Expr::is_deterministic);
+        let retests = self.retests(rel, retracts != [false; 2], rest)?;
         let (kind, step) = match method {
             Method::Lookup => ("LookupJoin", self.loaded_lookup(shape, condition, &right, &mut detail)?),
             Method::Window(column, delay) => (
@@ -309,6 +309,21 @@ impl Lowering<'_> {
             ..Node::new(kind, detail, step, inputs)
         };
         Ok(tested(node, later, needed, &positions))
+    }
+
+    /// Whether a join tests retractions with a condition that is not deterministic. Only the plan of a restored job may.
+    pub(super) fn retests(&self, rel: &Rel, retracts: bool, on: &[Expr]) -> Result<bool> {
+        match on.iter().find(|one| retracts && !one.is_deterministic()) {
+            Some(condition) if self.settings.pins_outer_conditions() => {
+                let names = Vec::from_iter(rel.fields.iter().map(|field| field.name.clone()));
+                let error = Error::user(format!(
+                    "{} is not deterministic, so a retraction in this join would not find the partners of its row",
+                    condition.show(&names)
+                ));
+                Err(located(rel.span, error.with_remedy("compute that value in an inner SELECT")))
+            }
+            found => Ok(found.is_some()),
+        }
     }
 
     /// A join's own conditions, and those for a calc behind it. That can wait to see whether an error passes, or can send the

@@ -113,7 +113,7 @@ impl Lowering<'_> {
             types: types.concat(),
             changelog: left.changelog,
             keys: left.keys.iter().cloned().map(Key::unordered).collect(),
-            retests: retracts[0] && !rest.iter().all(Expr::is_deterministic),
+            retests: self.retests(rel, retracts[0], rest)?,
             // Rows only wait for the watermark, unless they can be retracted.
             ttl: if retracts[0] { rel.ttl_ms } else { [rel.ttl_ms[1]; 2] },
             ..Node::new("TemporalJoin", detail, step, vec![left, right])

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use flott_dataflow::api::ChangeStream;
-use flott_expr::Expr;
 use flott_schema::Result;
 use flott_table::stateful::Runner;
 use flott_table::unnest;
@@ -72,7 +71,7 @@ impl Lowering<'_> {
         let keys = input.keys.iter().filter(is_kept).map(|key| key.with([types.len() - 1])).collect();
         let mut drift = input.drift.clone();
         drift.columns.truncate(width);
-        let retests = input.retracts() && !unnest.on.iter().all(Expr::is_deterministic);
+        let retests = self.retests(rel, input.retracts(), &unnest.on)?;
         let spec = unnest::Unnest {
             collection,
             flattens: unnest.flattens(),

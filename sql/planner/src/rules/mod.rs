@@ -23,5 +23,6 @@ mod semi_join_reduction;
 mod stages;
 #[cfg(test)]
 pub(crate) mod testing;
+mod volatile_conditions;
 
 pub use stages::optimize;

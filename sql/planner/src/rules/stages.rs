@@ -11,7 +11,7 @@ use super::{
     aggregate_pushdown, array_join, as_of_join, calendar_keys, decorrelation, false_filter_elimination,
     join_elimination, join_reordering, null_safe_equality, or_expansion, or_factoring,
     outer_join_simplification, outer_to_anti_join, partner_limit, predicate_pushdown, reuse_filters,
-    semi_join_reduction,
+    semi_join_reduction, volatile_conditions,
 };
 use crate::former::Feature;
 use crate::logical::Rel;
@@ -62,10 +62,8 @@ pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
     }
     let mut rel = decorrelation::remove(rel, settings)?;
     reuse_filters::AS_WRITTEN.apply("reuse_filters", &mut rel, settings);
-    if !settings.has(Feature::Optimizer) || settings.without_rewrites {
-        return Ok(rel);
-    }
-    for (name, applies, rewrite) in RULES {
+    let optimizes = settings.has(Feature::Optimizer) && !settings.without_rewrites;
+    for (name, applies, rewrite) in RULES.into_iter().filter(|_| optimizes) {
         let is_on = match applies {
             Applies::Always => true,
             Applies::InBatch => settings.is_batch,
@@ -81,6 +79,9 @@ pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
         if is_on {
             rewrite.apply(name, &mut rel, settings);
         }
+    }
+    if settings.pins_outer_conditions() {
+        volatile_conditions::RULE.apply("volatile_conditions", &mut rel, settings);
     }
     Ok(rel)
 }
