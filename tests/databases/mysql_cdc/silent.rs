@@ -159,5 +159,21 @@ fn an_edit_that_changes_the_values_of_earlier_rows_is_named() {
             .replace("FROM t", "FROM t WHERE v > 5"),
     );
     job.wait_for("its filter has changed");
-    job.wait_for("'server-time-zone' is new");
+    db.run("INSERT INTO t VALUES (2, 7)");
+    job.wait_for("[2, 7.00]");
+}
+
+#[test]
+fn a_restore_keeps_the_time_zone_of_its_timestamps() {
+    let Some(db) = both().last() else { return };
+    db.run("CREATE TABLE t (id INT PRIMARY KEY, v TIMESTAMP NULL); INSERT INTO t VALUES (1, FROM_UNIXTIME(3600))");
+    let within =
+        |zone: &str| text(&db, "id INT, v TIMESTAMP(0)", &format!(", 'server-time-zone' = '{zone}'"));
+    let mut job = Script::start(&within("Asia/Tokyo"));
+    job.wait_for("+I[1, 1970-01-01");
+    job.wait_for_checkpoint();
+    job.restore_as(&within("+09:00"));
+    job.wait_for_checkpoint();
+    job.restore_as(&within("Europe/Berlin"));
+    fails(&mut job, &["the column 'v' of", "would have other values in Europe/Berlin"]);
 }

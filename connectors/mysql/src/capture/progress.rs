@@ -30,15 +30,17 @@ pub struct Progress {
     pub tables: Arc<BTreeMap<String, BTreeMap<TableName, Copied>>>,
     /// Whether an earlier version has decoded legacy character sets by the Web's tables, as retractions must then be too.
     pub keeps_web_letters: bool,
+    /// For each scan, the time zone in which its rows were read.
+    pub zones: Arc<BTreeMap<String, String>>,
 }
 
 impl flott_cdc::Progress for Progress {
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
 
-    /// Version 1 lacks whether a column may be NULL, and whether it counts. Version 2 lacks the last field.
+    /// Version 1 lacks whether a column may be NULL, and whether it counts. Version 2 lacks the last two fields, and 3 the last.
     fn upgrade(version: u8, bytes: &[u8]) -> Option<Self> {
-        if version == 2 {
-            return postcard::from_bytes(&[bytes, &[0]].concat()).ok();
+        if let 2 | 3 = version {
+            return postcard::from_bytes(&[bytes, &[0; 2][usize::from(version) - 2..]].concat()).ok();
         }
         type Column = (String, String, Vec<String>, bool, Option<String>);
         type Table = (Option<(Vec<Column>, Option<String>)>, u32);
@@ -66,11 +68,22 @@ impl flott_cdc::Progress for Progress {
             version,
         };
         let layouts = Arc::new(layouts.into_iter().map(|(name, table)| (name, known(table))).collect());
-        Some(Progress { position, sent, skips_before_ms, zone, layouts, tables, keeps_web_letters: true })
+        let zones = Arc::default();
+        Some(Progress {
+            position,
+            sent,
+            skips_before_ms,
+            zone,
+            layouts,
+            tables,
+            keeps_web_letters: true,
+            zones,
+        })
     }
 
     fn forget(&mut self, scan: &str) {
         Arc::make_mut(&mut self.tables).remove(scan);
+        Arc::make_mut(&mut self.zones).remove(scan);
     }
 
     fn cut(&self) -> Cut {
@@ -197,13 +210,15 @@ mod tests {
             (name("b"), partly),
             (name("c"), Copied::Nothing),
         ]);
-        let now = encode_progress(&progress).unwrap();
-        for (frozen, keeps_web_letters) in [
-            (&include_bytes!("../../samples/progress-1.bin")[..], true),
-            (include_bytes!("../../samples/progress-2.bin"), false),
-            (include_bytes!("../../samples/progress-3.bin"), true),
+        for (frozen, keeps_web_letters, zone) in [
+            (&include_bytes!("../../samples/progress-1.bin")[..], true, None),
+            (include_bytes!("../../samples/progress-2.bin"), false, None),
+            (include_bytes!("../../samples/progress-3.bin"), true, None),
+            (include_bytes!("../../samples/progress-4.bin"), true, Some("Asia/Tokyo")),
         ] {
             progress.keeps_web_letters = keeps_web_letters;
+            progress.zones = Arc::new(zone.map(|zone| ("scan".into(), zone.into())).into_iter().collect());
+            let now = encode_progress(&progress).unwrap();
             assert_eq!(
                 decode_progress::<Progress>(frozen).ok().as_ref(),
                 Some(&progress),

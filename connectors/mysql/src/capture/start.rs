@@ -22,6 +22,8 @@ pub fn start(capture: &Capture<MySql>) -> Result<Progress> {
     let (mut progress, startup, stop) = (capture.output.progress(), capture.startup(), capture.output.stop());
     if capture.settings.iter().all(|settings| settings.zone.is_some())
         && let Some(before) = progress.zone.take()
+        // Earlier versions knew only this zone.
+        && progress.zones.is_empty()
         && capture.settings.iter().any(|settings| settings.zone != before.parse().ok())
     {
         notices::say(&format!(
@@ -32,6 +34,7 @@ pub fn start(capture: &Capture<MySql>) -> Result<Progress> {
         let found = zone::find(server, capture.tables[0].zone)?;
         progress.zone = Some(found.ok_or_else(|| zone::unknown(server))?.to_string());
     }
+    zone::keep(server, capture, &all, &mut progress)?;
     let is_fresh = progress.position.is_none();
     if is_fresh && startup != Startup::Snapshot {
         let start = &capture.settings[0].start;

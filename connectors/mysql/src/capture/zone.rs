@@ -1,8 +1,17 @@
-//! The server's time zone. One whose `time_zone` is `SYSTEM` does not name it, but converts any instant.
+//! The time zone of a scan, by default the server's. One whose `time_zone` is `SYSTEM` does not name it, but converts any instant.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flott_cdc::{Capture, Table};
 use flott_schema::{Error, Result};
 use flott_types::ZoneId;
 
+use super::catalog::{self, Listed};
+use super::dump::START_ANEW;
+use super::log::reading;
+use super::options::MySql;
+use super::progress::Progress;
 use super::server::Server;
 
 const WEEK: i64 = 7 * 86_400;
@@ -45,6 +54,46 @@ pub fn find(server: &mut Server, of_session: ZoneId) -> Result<Option<ZoneId>> {
 pub fn unknown(server: &Server) -> Error {
     Error::configuration(format!("the time zone of {} is none that Flott knows", server.name()))
         .with_remedy("set 'server-time-zone', as in 'Europe/Berlin'")
+}
+
+/// Records the zone of each scan. It refuses a new one in which retractions would differ from the rows that were read.
+pub fn keep(
+    server: &mut Server,
+    capture: &Capture<MySql>,
+    all: &[Listed],
+    progress: &mut Progress,
+) -> Result<()> {
+    let mut zones = BTreeMap::new();
+    for (at, scan) in capture.tables.iter().enumerate() {
+        let now = reading(capture, progress, at).zone;
+        if let Some(before) = progress.zones.get(&scan.id).and_then(|zone| zone.parse::<ZoneId>().ok())
+            && before != now
+            && (0..WEEKS).any(|week| before.offset(week * WEEK) != now.offset(week * WEEK))
+            && let Some(column) = zoned_column(server, scan, all)?
+        {
+            return Err(Error::configuration(format!(
+                "the column {column} was read in the time zone {before}, and would have other values in {now}"
+            ))
+            .with_remedy(format!("set 'server-time-zone' to '{before}', or {START_ANEW}")));
+        }
+        zones.insert(scan.id.clone(), now.to_string());
+    }
+    progress.zones = Arc::new(zones);
+    Ok(())
+}
+
+/// The first column that the scan converts between an instant and a wall-clock time.
+fn zoned_column(server: &mut Server, scan: &Table, all: &[Listed]) -> Result<Option<String>> {
+    for Listed { name, .. } in catalog::selected(scan, all) {
+        let columns = catalog::columns(server, name)?;
+        for (at, declared) in scan.columns.iter().enumerate() {
+            let found = scan.position(at, columns.iter().map(|column| &*column.definition.name));
+            if found.is_some_and(|at| columns[at].definition.description().kind.needs_zone(&declared.ty)) {
+                return Ok(Some(format!("'{}' of '{name}'", declared.name)));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// The first second with another offset, in the week from `start`.

@@ -34,6 +34,13 @@ pub enum Kind {
     Null,
 }
 
+impl Kind {
+    /// Whether its values depend on the time zone if they are read as `ty`.
+    pub fn needs_zone(self, ty: &Type) -> bool {
+        *ty != Type::Null && (self == Kind::Timestamp) != matches!(ty, Type::TimestampLtz(_))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
     pub name: String,
