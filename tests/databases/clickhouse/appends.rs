@@ -231,3 +231,19 @@ fn a_view_or_shard_that_the_user_cannot_see_is_named_with_its_grant() {
     db.run("DROP TABLE copies;\nDROP TABLE t;\nCREATE TABLE t (n UInt8) ENGINE = Distributed(one, default, copy, n)");
     fails(&demanding, "GRANT SHOW TABLES, SHOW COLUMNS ON `default`.`copy`");
 }
+
+#[test]
+fn a_shard_whose_views_the_user_cannot_count_is_refused() {
+    let Some(server) = clickhouse::granting("INSERT ON default.t, SELECT ON default.*") else { return };
+    let db = Database { name: "default".into(), address: server.address };
+    let login =
+        format!("{EXACTLY_ONCE}, 'username' = 'flott', 'password' = '{}'", PASSWORD.replace('\'', "''"));
+    db.run(&format!(
+        "CREATE TABLE shard (n UInt8) ENGINE = MergeTree ORDER BY n {REMEMBERS};
+        CREATE TABLE t (n UInt8) ENGINE = Distributed(one, default, shard, n)"
+    ));
+    fails(
+        &format!("{CHECKPOINTS} {}", job(&db, 10, &login)),
+        "which materialized views `default`.`shard` feeds",
+    );
+}

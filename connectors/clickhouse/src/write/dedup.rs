@@ -14,6 +14,8 @@ const WINDOW_ADVISED: u64 = 10_000;
 const SECONDS_SETTING: &str = "replicated_deduplication_window_seconds";
 const SECONDS_ADVISED: u64 = 7 * 86_400;
 const VIEWS_MAX: usize = 100;
+/// 26.9 lists all dependencies of a table, and 26.12 only those that the user may see.
+const HIDES_VIEWS_SINCE: (u32, u32) = (26, 10);
 
 fn window_setting(engine: &Engine) -> &'static str {
     if engine.is_replicated() {
@@ -131,30 +133,43 @@ fn flaw_of_views(client: &Client, table: &Table, layout: &Layout, tasks: u32) ->
             }
         }
     }
+    if client.version < HIDES_VIEWS_SINCE || sees_all_tables(client)? {
+        return Ok(None);
+    }
     for name in &written {
-        if !has_paths(&views, name, views_of_insert(client, name, layout)?) {
-            return Ok(Some(
-                "it feeds a materialized view that the user may not see; \
+        let why = match views_of_insert(client, name, layout)? {
+            Some(count) if has_paths(&views, name, count) => continue,
+            Some(_) => "it feeds a materialized view that the user may not see; \
                  run GRANT SHOW TABLES, SHOW COLUMNS ON *.* for the user, or on each view and its table"
-                    .into(),
-            ));
-        }
+                .into(),
+            None => format!(
+                "the server does not tell this user which materialized views {} feeds; run GRANT SHOW TABLES, SHOW COLUMNS ON *.* for the user",
+                quoted(name)
+            ),
+        };
+        return Ok(Some(why));
     }
     Ok(None)
 }
 
-/// How often an insert runs a view; 0 if that is unknown, or the user sees all tables.
-/// ClickHouse 26.12 lists only those dependencies that the user may see, but the plan of an insert has all.
-fn views_of_insert(client: &Client, table: &Name, layout: &Layout) -> Result<usize> {
-    let sees_all = client.ask("CHECK GRANT SHOW TABLES ON *.*")?.is_none_or(|answer| answer.ends_with(&[1]));
-    let Some((column, kind)) = layout.columns.first().filter(|_| !sees_all) else { return Ok(0) };
-    let plan = client.ask(&format!(
-        "EXPLAIN PIPELINE INSERT INTO {} ({}) SETTINGS max_insert_threads = 1, max_threads = 1 SELECT defaultValueOfTypeName({})",
-        quoted(table),
-        sql::name(column),
-        sql::string(kind)
-    ))?;
-    Ok(String::from_utf8_lossy(&plan.unwrap_or_default()).matches("ExecutingInnerQueryFromView").count())
+fn sees_all_tables(client: &Client) -> Result<bool> {
+    Ok(client.ask("CHECK GRANT SHOW TABLES ON *.*")?.is_some_and(|answer| answer.ends_with(&[1])))
+}
+
+/// How often an insert runs a view, by its plan, which also has hidden views. `None` if the user may not insert.
+fn views_of_insert(client: &Client, table: &Name, layout: &Layout) -> Result<Option<usize>> {
+    let Some((column, kind)) = layout.columns.first() else { return Ok(None) };
+    let (table, column, kind) = (quoted(table), sql::name(column), sql::string(kind));
+    // With that setting on, a plan has each view once for each thread. A profile may forbid to change it.
+    for settings in ["SETTINGS parallel_view_processing = 0", ""] {
+        let statement = format!(
+            "EXPLAIN PIPELINE INSERT INTO {table} ({column}) {settings} SELECT defaultValueOfTypeName({kind})"
+        );
+        if let Some(plan) = client.ask(&statement)? {
+            return Ok(Some(String::from_utf8_lossy(&plan).matches("ExecutingInnerQueryFromView").count()));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether at least `count` paths start at `table`. `views` has the source and the target of each view.
