@@ -179,6 +179,15 @@ fn a_change_without_its_key_or_its_unchanged_columns_is_refused() {
     assert_fails(golden_gate(whole, r#""before":{"id":1},"after":{"id":1}"#), "the update lacks `v`");
     assert_eq!(golden_gate(whole, r#""before":{},"after":{"id":1,"v":null}"#).unwrap(), "UpdateAfter 1|NULL");
     assert_eq!(golden_gate(r#"{"id":1}"#, r#""after":{"id":1}"#).unwrap(), "UpdateAfter 1|NULL");
+    let maxwell = |old: &str| {
+        let messages = [
+            format!(r#"{{"type":"insert","data":{whole}}}"#),
+            format!(r#"{{"type":"update","data":{{"id":1}}{old}}}"#),
+        ];
+        changes_of("maxwell-json", Type::Int, &[&messages[0], &messages[1]]).map(|rows| rows[1..].join(", "))
+    };
+    assert_fails(maxwell(""), "the update lacks `v`; set the server's binlog_row_image");
+    assert_eq!(maxwell(r#","old":{"v":5}"#).unwrap(), "UpdateBefore 1|5, UpdateAfter 1|NULL");
 }
 
 #[test]

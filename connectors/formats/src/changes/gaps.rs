@@ -104,17 +104,18 @@ impl Gaps {
         Ok(())
     }
 
-    /// For each open row of a tool that may leave out unchanged columns. `must_be_whole` makes that an error.
+    /// For each open row of a tool that may leave out unchanged columns. With a `remedy`, that is an error.
     pub fn check_columns(
         &mut self,
         rows: &Builder,
         image: Row<'_>,
-        must_be_whole: bool,
+        remedy: Option<&str>,
     ) -> Result<(), String> {
         let mut lost = Vec::new();
         for (at, column) in rows.children.iter().enumerate() {
             self.has_had_value[at] |= column.has_value(rows.len());
-            if must_be_whole && !self.omits_nulls && self.has_had_value[at] && is_null(column, rows.len()) {
+            if remedy.is_some() && !self.omits_nulls && self.has_had_value[at] && is_null(column, rows.len())
+            {
                 lost.push(&rows.names[at]);
             }
         }
@@ -127,9 +128,8 @@ impl Gaps {
                 }
             })?;
         }
-        lost.iter().rfind(|name| self.is_read(name)).map_or(Ok(()), |name| {
-            Err(format!("the update lacks `{name}`; let GoldenGate log all columns (NOCOMPRESSUPDATES); if the column was dropped or nulls are left out, set 'ogg-json.encode.ignore-null-fields'"))
-        })
+        let name = lost.iter().rfind(|name| self.is_read(name));
+        name.zip(remedy).map_or(Ok(()), |(name, remedy)| Err(format!("the update lacks `{name}`; {remedy}")))
     }
 }
 

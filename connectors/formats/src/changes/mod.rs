@@ -26,6 +26,11 @@ use super::json::Json;
 use crate::columns::{Cells, Rows};
 use crate::quick::{Outline, Outlined};
 
+const GOLDEN_GATE_REMEDY: &str = "let GoldenGate log all columns (NOCOMPRESSUPDATES); \
+    if the column was dropped or nulls are left out, set 'ogg-json.encode.ignore-null-fields'";
+const MAXWELL_REMEDY: &str = "set the server's binlog_row_image to FULL; \
+    if the column was dropped or nulls are left out, set 'maxwell-json.encode.ignore-null-fields'";
+
 #[derive(Clone)]
 pub struct Changes {
     pub json: Json,
@@ -197,7 +202,12 @@ impl Changes {
                 (Tool::GoldenGate, _) => {
                     let must_be_whole =
                         kind == RowKind::UpdateAfter || kind == RowKind::UpdateBefore && !*is_keyed;
-                    gaps.check_columns(&rows.row, row, must_be_whole)
+                    gaps.check_columns(&rows.row, row, must_be_whole.then_some(GOLDEN_GATE_REMEDY))
+                }
+                // With whole rows in the log, an update has `old`. A column that it lacks is then a null that was left out.
+                (Tool::Maxwell, _) => {
+                    let must_be_whole = kind == RowKind::UpdateAfter && event.before.is_none();
+                    gaps.check_columns(&rows.row, row, must_be_whole.then_some(MAXWELL_REMEDY))
                 }
                 _ => Ok(()),
             }
