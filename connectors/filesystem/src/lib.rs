@@ -11,6 +11,7 @@ mod decode;
 mod encode;
 mod guess;
 mod infer;
+mod late;
 mod lines;
 mod listed;
 mod partitions;

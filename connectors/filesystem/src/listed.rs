@@ -15,6 +15,7 @@ use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::notices;
 use flott_dataflow::source::{
     Assignment, Backlog, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator,
 };
@@ -27,6 +28,7 @@ use flott_types::{Column, ZoneId};
 use serde::{Deserialize, Serialize};
 
 use crate::decode::{Decoding, Kind, SplitReader, conditions_on, load};
+use crate::late::{LateFiles, Replaced};
 use crate::partitions::{Partitions, constant};
 use crate::runtime_filters::RuntimeFilters;
 use crate::statistics::{TIME_MAX, estimate, list, of_partitions, placed};
@@ -38,7 +40,8 @@ use crate::whole::finish_commits;
 const SPLIT_BYTES: u64 = 32 << 20;
 /// Statistics come from so many partitions.
 const SAMPLED_PARTITIONS: usize = 8;
-const VERSION: u8 = 1;
+/// Version 1 lacks the late files.
+const VERSION: u8 = 2;
 /// The suffixes of Hadoop's codecs that are not read.
 const OTHER_CODECS: [&str; 2] = ["lzo", "lzo_deflate"];
 
@@ -179,10 +182,10 @@ impl Lookup for Listed {
 }
 
 /// What a reader must know of a file's partition. Stored in snapshots.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Origin {
-    values: Vec<Option<String>>,
-    format: String,
+    pub values: Vec<Option<String>>,
+    pub format: String,
 }
 
 impl Source for Listed {
@@ -203,6 +206,7 @@ impl Source for Listed {
         Ok(Enumerator {
             source: self.clone(),
             state: State::default(),
+            late: LateFiles::default(),
             due: Instant::now(),
             began: Instant::now(),
             current_until: Instant::now(),
@@ -232,6 +236,7 @@ struct State {
 pub struct Enumerator {
     source: Listed,
     state: State,
+    late: LateFiles,
     due: Instant,
     /// The start of the newest listing, and when the last complete one is outdated.
     began: Instant,
@@ -249,19 +254,33 @@ impl Enumerator {
             |values: &Values| matches!(follow, Follow::Partitions(_)) && self.state.seen.contains_key(values);
         let is_wanted = |values: &Values| !is_read(values) && self.source.may_match(values);
         let listed = warehouse.partitions(&is_wanted)?.into_iter().filter(|one| is_wanted(&one.values));
-        let listed =
-            listed.map(|one| (Origin { values: one.values, format: one.format }, one.location)).collect();
-        (self.state.partitions, self.state.has_listed) = (listed, true);
+        let listed = listed.map(|one| (Origin { values: one.values, format: one.format }, one.location));
+        let known = self.late.due().into_iter().filter(|(origin, _)| self.source.may_match(&origin.values));
+        (self.state.partitions, self.state.has_listed) = (known.chain(listed).collect(), true);
         Ok(())
     }
 
-    fn list_files(&mut self, origin: Origin, location: &Path) -> Result<()> {
-        let mut files = if exists(location)? { list_files(location)? } else { Vec::new() };
-        if self.source.follow != Follow::No {
-            let seen = self.state.seen.entry(origin.values.clone()).or_default();
-            if matches!(self.source.follow, Follow::Files(_)) {
-                let before = std::mem::replace(seen, files.iter().cloned().collect());
-                files.retain(|file| !before.contains(file));
+    fn list_files(&mut self, origin: Origin, location: String) -> Result<()> {
+        let folder = Path::new(&location);
+        let mut files = if exists(folder)? { list_files(folder)? } else { Vec::new() };
+        match self.source.follow {
+            Follow::No => {}
+            Follow::Files(_) => {
+                let before = self.state.seen.insert(origin.values.clone(), files.iter().cloned().collect());
+                files.retain(|file| !before.as_ref().is_some_and(|before| before.contains(file)));
+            }
+            Follow::Partitions(_) if self.state.seen.contains_key(&origin.values) => {
+                files = self.late.added(&origin, files).unwrap_or_else(|Replaced| {
+                    notices::say(&format!(
+                        "the files in {location} were replaced after table '{}' had read them; it reads no more of that partition, since rows could repeat",
+                        self.source.table.info.name
+                    ));
+                    Vec::new()
+                });
+            }
+            Follow::Partitions(_) => {
+                self.state.seen.insert(origin.values.clone(), BTreeSet::new());
+                self.late.watch(origin.clone(), location, &files);
             }
         }
         (self.state.origin, self.state.files) = (origin, files.into());
@@ -299,7 +318,7 @@ impl SplitEnumerator for Enumerator {
                 // Checkpoints wait for this call.
                 return Ok(Assignment::Later(1));
             } else if let Some((origin, location)) = self.state.partitions.pop_front() {
-                self.list_files(origin, Path::new(&location))?;
+                self.list_files(origin, location)?;
             } else if let Follow::Partitions(interval) | Follow::Files(interval) = self.source.follow {
                 self.backlog.drains += 1;
                 self.current_until = self.began + interval;
@@ -326,16 +345,19 @@ impl SplitEnumerator for Enumerator {
 
     fn snapshot(&self) -> Result<Vec<u8>> {
         let mut bytes = vec![VERSION];
-        encode_value(&self.state, &mut bytes).map(|()| bytes)
+        encode_value(&(&self.state, &self.late), &mut bytes).map(|()| bytes)
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<()> {
-        let Some(state) = state.strip_prefix(&[VERSION]) else {
-            return Err(Error::configuration(
-                "the snapshot of a table's partitions is from a later version of Flott",
-            ));
-        };
-        self.state = decode_value(state)?;
+        match state {
+            [1, state @ ..] => self.state = decode_value(state)?,
+            [VERSION, both @ ..] => (self.state, self.late) = decode_value(both)?,
+            _ => {
+                return Err(Error::configuration(
+                    "the snapshot of a table's partitions is from a later version of Flott",
+                ));
+            }
+        }
         // Only a stream keeps the partitions that it has begun.
         let (was_stream, has_begun) = (!self.state.seen.is_empty(), self.state.cutter.is_some());
         // A stream that has found nothing has yet to list what has come since.

@@ -149,8 +149,8 @@ pub trait TextDecoder {
 #[non_exhaustive]
 pub enum Follow {
     No,
-    /// Reads each partition once, when it appears. For an unpartitioned table, the same as `Files`.
+    /// Reads each partition when it appears, and what is added to the latest ones. For an unpartitioned table, the same as `Files`.
     Partitions(Duration),
-    /// Also reads the files that appear in known partitions.
+    /// Reads every file that appears in any partition, also one that replaces another.
     Files(Duration),
 }

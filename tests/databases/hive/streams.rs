@@ -64,8 +64,7 @@ fn new_partitions_and_files_are_read_once_also_after_a_kill() {
         let hidden = db.hive("write", "flat", json!({"rows": [id], "file": ".new"}));
         std::fs::rename(hidden.as_str().unwrap(), hidden.as_str().unwrap().replace(".new", id)).unwrap();
     };
-    add(10);
-    add(11);
+    let first = [add(10), add(11)];
     add_file("1");
     let stream = |table: &str, order: &str, offset: &str| {
         format!(
@@ -97,6 +96,17 @@ fn new_partitions_and_files_are_read_once_also_after_a_kill() {
     script.wait_for_lines(4);
     script.wait_for_checkpoint();
     assert_eq!(seen(&script), "[create-time, 12][create-time, 2][partition-name, 12][partition-time, 12]");
+
+    // A file that is added to a partition while the job is down, and one that replaces the files of another.
+    script.kill();
+    let [ten, eleven] = first.map(|file| std::path::PathBuf::from(file.as_str().unwrap()));
+    std::fs::write(ten.with_file_name("late"), "100\n").unwrap();
+    std::fs::rename(&eleven, eleven.with_file_name("compacted")).unwrap();
+    script.restore();
+    script.wait_for("it reads no more of that partition");
+    script.wait_for_lines(1);
+    script.wait_for_checkpoint();
+    assert_eq!(seen(&script), "[create-time, 100]");
 
     let bounded = streams.join(" UNION ALL ").replace("enable' = 'true'", "enable' = 'false'");
     script.restore_as(&format!("{} {sink} INSERT INTO seen {bounded}", db.entered()));
