@@ -108,11 +108,11 @@ impl Cache {
         );
         let entry = found.and_modify(|entry| before = Some(entry.weight())).or_insert_with(|| {
             let mut bytes = SmallVec::with_capacity(key.len() + rows.len());
-            bytes.extend(key);
+            bytes.extend_from_slice_copy(key);
             Entry { bytes, key_len: key.len() as u32, rows: 0, written_ms: now_ms, used_ms: now_ms, used }
         });
         let entry = entry.into_mut();
-        entry.bytes.extend(rows);
+        entry.bytes.extend_from_slice_copy(rows);
         entry.rows += items(rows).count() as u32;
         let (before, after) = (before.unwrap_or_default(), entry.weight());
         self.weight = [0, 1].map(|at| self.weight[at] + after[at] - before[at]);

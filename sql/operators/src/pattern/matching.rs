@@ -337,7 +337,7 @@ impl Host for Key<'_, '_> {
     }
 
     fn catch_up(&mut self, trail: &mut Trail, _since: u64, leader: &Trail) {
-        trail.starts.extend(&leader.starts[trail.starts.len()..]);
+        trail.starts.extend_from_slice_copy(&leader.starts[trail.starts.len()..]);
         trail.cells.clone_from(&leader.cells);
         trail.end = leader.end;
     }

@@ -304,7 +304,7 @@ impl Accumulator for Texts {
                 let best = best.get_or_insert_default();
                 self.long_bytes -= long_bytes(best);
                 best.clear();
-                best.extend(value);
+                best.extend_from_slice_copy(value);
                 self.long_bytes += long_bytes(best);
             }
         });

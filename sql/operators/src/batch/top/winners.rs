@@ -78,7 +78,7 @@ impl Winners {
             if *best == 0 || *orders.of(row) < **bar {
                 self.long_bytes -= long_bytes(bar);
                 bar.clear();
-                bar.extend(orders.of(row));
+                bar.extend_from_slice_copy(orders.of(row));
                 self.long_bytes += long_bytes(bar);
                 *best = *number;
             }
