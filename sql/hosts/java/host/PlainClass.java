@@ -15,7 +15,7 @@ final class PlainClass {
     /** In the order of the row: that of the constructor's parameters, or else the alphabet. */
     final List<Field> fields;
     private final Class<?> owner;
-    private final boolean hasEmptyConstructor;
+    private final boolean isRecord, hasEmptyConstructor;
     /** With null for a field that is public, or has no such method. */
     private final List<Method> getters = new ArrayList<>(), setters = new ArrayList<>();
     /** The constructor that takes all fields, or null. */
@@ -25,12 +25,14 @@ final class PlainClass {
 
     private PlainClass(Class<?> owner) {
         this.owner = owner;
+        isRecord = owner.getSuperclass() != null && owner.getSuperclass().getName().equals("java.lang.Record");
         hasEmptyConstructor = Arrays.stream(owner.getConstructors()).anyMatch(one -> one.getParameterCount() == 0);
         List<Field> declared = Values.FIELDS.get(owner), order = null;
-        for (Constructor<?> constructor : owner.getConstructors()) {
-            if (constructor.getParameterCount() != declared.size() || order != null && !isGuessed) continue;
+        // The canonical constructor of a record takes its fields in their order, and is only as visible as the record.
+        for (Constructor<?> constructor : isRecord ? owner.getDeclaredConstructors() : owner.getConstructors()) {
+            if (constructor.getParameterCount() != declared.size() || order != null && !isGuessed || !constructor.trySetAccessible()) continue;
             List<String> names = ParameterNames.of(constructor);
-            List<Field> named = names == null ? null : assigned(declared, names);
+            List<Field> named = isRecord ? declared : names == null ? null : assigned(declared, names);
             List<Field> taken = named != null ? named : names == null || !hasEmptyConstructor ? declared : null;
             if (taken != null && Arrays.equals(constructor.getParameterTypes(), taken.stream().map(Field::getType).toArray())) {
                 assigning = constructor;
@@ -66,7 +68,7 @@ final class PlainClass {
     private Method accessor(Field field, boolean sets) {
         if (Modifier.isPublic(field.getModifiers())) return null;
         String name = normal(field.getName());
-        for (String wanted : sets ? List.of("SET" + name, name, name + "EQ") : List.of("GET" + name, "IS" + name, name)) {
+        for (String wanted : sets ? List.of("SET" + name, name, name + "EQ") : isRecord ? List.of(name) : List.of("GET" + name, "IS" + name, name)) {
             for (Method method : owner.getMethods()) {
                 boolean fits = sets ? Arrays.equals(method.getParameterTypes(), new Class<?>[] {field.getType()})
                     : method.getParameterCount() == 0 && method.getReturnType() == field.getType();

@@ -343,6 +343,14 @@ public class Shop {
         public Integer getValue(List<Object> all) { return all.size(); }
     }
 
+    record Trip(String to, String from) {
+        public String getTo() { return "not the component"; }
+    }
+
+    public static class Back extends ScalarFunction {
+        public Trip eval(Trip trip) { return new Trip(trip.from(), trip.to() + "!"); }
+    }
+
     public static class Next extends ScalarFunction {
         private static int last;
 

@@ -42,6 +42,14 @@ fn an_accumulator_keeps_its_comparator_and_finds_its_tuples() {
 }
 
 #[test]
+fn a_record_that_is_not_public_has_the_order_of_its_components() {
+    let Some(jar) = tool("jar") else { return };
+    let session = &mut session(&format!("CREATE FUNCTION back AS 'shop.Shop$Back' USING JAR '{jar}'"));
+    let sql = "SELECT trip.a, trip.b FROM (SELECT CAST(back(ROW('Oslo', 'Rome')) AS ROW<a STRING, b STRING>) AS trip)";
+    assert_eq!(rows(session, sql), ["Rome | Oslo!"]);
+}
+
+#[test]
 fn a_bad_function_fails_its_job_with_its_name_and_stack() {
     let Some(jar) = tool("jar") else { return };
     let create = |name: &str| format!("CREATE FUNCTION my_{name} AS 'shop.Shop${name}';");
