@@ -73,6 +73,12 @@ fn edits_that_would_misread_state_are_refused() {
 }
 
 #[test]
+fn classes_keys_and_newer_syntax() {
+    let Some(mut command) = pytest("tests/test_pickling.py") else { return };
+    run(&mut command).succeeded();
+}
+
+#[test]
 fn tables_and_formats_of_pyflink() {
     let Some(mut command) = pytest("tests/test_pyflink.py") else { return };
     run(&mut command).succeeded();

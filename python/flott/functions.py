@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any, Literal
 
 from .expressions import Expr, call
-from .optional import library
+from .pickling import by_value
 
 Function = Callable[..., Any]
 Columns = Literal["arrow", "pandas", "polars"] | None
@@ -60,5 +60,5 @@ def module_of(function: Callable[..., Any], returns: str, columns: Columns, dete
 def module_with(function: Function, declaration: str) -> str:
     """`declaration` is the code that makes `function` of `call`."""
     # By value, since a function of a notebook has no file.
-    pickled = library("cloudpickle").dumps(function)
+    pickled = by_value(function)
     return f"import pickle\nfrom pyflink.table.udf import udaf, udf, udtf\n\ncall = pickle.loads({pickled!r})\n{declaration}\n"

@@ -37,12 +37,12 @@ def report(error: BaseException) -> None:
 
 
 def run(file: Path) -> None:
-    Shipment.home, beside = file.resolve().parent, file.with_name("requirements.txt")
+    Shipment.program, beside = file.resolve(), file.with_name("requirements.txt")
     Shipment.requirements = inherited().get("python.requirements") or (str(beside) if beside.is_file() else "")
     if Shipment.requirements not in ("", "none") and not are_satisfied(Shipment.requirements.partition("#")[0]):
         sys.path[1:1] = packages_of(Shipment.requirements)
     named = [path for path in inherited().get("python.files", "").split(",") if os.path.exists(path)]
-    sys.path[1:1] = [str(Shipment.home), *(os.path.dirname(path) if path.endswith(".py") else path for path in named)]
+    sys.path[1:1] = [str(Shipment.program.parent), *(os.path.dirname(path) if path.endswith(".py") else path for path in named)]
     try:
         runpy.run_path(str(file), run_name="__main__")
     except SystemExit as stop:

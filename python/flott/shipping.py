@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import hashlib
 import os
 import re
@@ -10,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from importlib import invalidate_caches
 from importlib.util import cache_from_source, find_spec
 from pathlib import Path
@@ -19,6 +21,7 @@ from .errors import Error
 # Flott takes their place.
 NEEDLESS = r"(?i)\s*(apache[-_]flink|pyflink|flott|pemja|py4j)\b"
 INSTALL_SECONDS = 1800
+OWN = ("__main__", "flott", "flott_host", "pyflink")
 
 
 def remove_bytecode(file: Path) -> None:
@@ -81,14 +84,40 @@ def are_satisfied(requirements: str) -> bool:
     return not wanted or wanted <= {plain(one.metadata["Name"] or "") for one in distributions()}
 
 
+def imported_by(file: Path) -> set[str]:
+    """The top-level names in all its imports, also in lazy ones and those that have not run."""
+    names = set[str]()
+    with suppress(OSError, SyntaxError, ValueError):
+        for node in ast.walk(ast.parse(file.read_bytes())):
+            if isinstance(node, ast.Import):
+                names.update(alias.name for alias in node.names)
+            elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
+                names.add(node.module)
+    return {name.partition(".")[0] for name in names}
+
+
+def modules_beside(program: Path, loaded: list[Path]) -> set[Path]:
+    """The files and folders beside the program that it or those `loaded` may import."""
+    found, unread = set(loaded), [program, *loaded]
+    while unread:
+        path = unread.pop()
+        for name in set[str]().union(*map(imported_by, path.rglob("*.py") if path.is_dir() else [path])):
+            folder, file = program.with_name(name), program.with_name(f"{name}.py")
+            module = folder if (folder / "__init__.py").is_file() else file
+            if module.exists() and module not in found and name not in OWN:
+                found.add(module)
+                unread.append(module)
+    return found
+
+
 class Shipment:
     # Those of the program that `flott run` has started.
-    home: Path | None = None
+    program: Path | None = None
     requirements = ""
 
     def __init__(self, folder: Path, to_cluster: bool) -> None:
         self.folder, self.to_cluster, self.has_code = folder, to_cluster, False
-        self.copied: set[str] = set()
+        self.copied: set[Path] = set()
         folder.mkdir()
 
     def write(self, name: str, content: Callable[[], bytes]) -> None:
@@ -101,19 +130,26 @@ class Shipment:
         remove_bytecode(self.folder / name)
         self.has_code = True
 
+    def modules(self) -> set[Path]:
+        """cloudpickle, and for a cluster those from beside the program."""
+        loaded = {}
+        for name, module in list(sys.modules.items()):
+            if "." not in name and name not in OWN and hasattr(module, "__dict__"):
+                places = list(vars(module).get("__path__") or [vars(module).get("__file__") or ""])
+                loaded |= {name: Path(places[0]).absolute()} if places and places[0] else {}
+        found = {loaded["cloudpickle"]} if "cloudpickle" in loaded else set()
+        if self.to_cluster and self.program:
+            found |= modules_beside(self.program, [path for path in loaded.values() if path.parent == self.program.parent])
+        return found
+
     def paths(self, requirements: str) -> list[str]:
-        """For 'python.files'. Copies the modules that were imported from beside the program."""
-        for name, module in list(sys.modules.items()) if self.has_code else ():
-            if "." in name or name in self.copied or name in ("__main__", "flott", "flott_host"):
-                continue
-            places = list(vars(module).get("__path__") or [vars(module).get("__file__") or ""]) if hasattr(module, "__dict__") else []
-            path = Path(places[0]).absolute() if places and places[0] else None
-            if path and (name == "cloudpickle" or self.to_cluster and path.parent == self.home):
-                self.copied.add(name)
-                if path.is_dir():
-                    # Tasks on this host find its bytecode valid, and need not compile it.
-                    ignored = [".*", "__pycache__"] if self.to_cluster else [".*"]
-                    shutil.copytree(path, self.folder / path.name, ignore=shutil.ignore_patterns(*ignored))
-                else:
-                    shutil.copy(path, self.folder)
+        """For 'python.files'. Copies the job's modules."""
+        for path in self.modules() - self.copied if self.has_code else ():
+            self.copied.add(path)
+            if path.is_dir():
+                # Tasks on this host find its bytecode valid, and need not compile it.
+                ignored = [".*", "__pycache__"] if self.to_cluster else [".*"]
+                shutil.copytree(path, self.folder / path.name, ignore=shutil.ignore_patterns(*ignored))
+            else:
+                shutil.copy(path, self.folder)
         return [str(self.folder), *packages_of(requirements or (self.requirements if self.to_cluster and self.has_code else ""))]

@@ -10,10 +10,11 @@ import copy
 import datetime
 import inspect
 import pickle
+import sys
 import typing
 from collections.abc import Callable, Iterator
 from importlib import import_module
-from itertools import repeat
+from itertools import repeat, takewhile
 from typing import Any
 
 from .columns import Type, read_batch, write_batch
@@ -35,20 +36,48 @@ STREAMS = (collections.abc.Iterator, collections.abc.Iterable, collections.abc.G
 # Begins the name of the module in which a PyFlink program sends a function.
 OF_PROGRAM = "flott_function_"
 IMMUTABLE = {type(None), bool, int, float, str, bytes}
+DEPTH_MAX = 32
 BYTES, INT, BOOLEAN = Type("Bytes"), Type("Int"), Type("Boolean")
 
 
-def sql_type(annotation: Any) -> str | None:
+def unaliased(annotation: Any) -> Any:
+    """The type behind a `type` statement, a `NewType` or a `Literal`."""
+    # An alias may be recursive.
+    for _ in range(DEPTH_MAX):
+        if type(annotation).__name__ == "TypeAliasType":
+            annotation = annotation.__value__
+        elif hasattr(annotation, "__supertype__"):
+            annotation = annotation.__supertype__
+        else:
+            break
+    kinds = set(map(type, typing.get_args(annotation))) if typing.get_origin(annotation) is typing.Literal else set()
+    return kinds.pop() if len(kinds) == 1 else annotation
+
+
+def hints_of(owner: Any) -> dict[str, Any]:
+    try:
+        return typing.get_type_hints(owner)
+    except NameError:
+        if sys.version_info < (3, 14):
+            raise
+        # What only a type checker imports stays unknown.
+        return typing.get_type_hints(owner, format=import_module("annotationlib").Format.FORWARDREF)
+
+
+def sql_type(annotation: Any, depth: int = 0) -> str | None:
+    if depth > DEPTH_MAX:
+        return None
+    annotation = unaliased(annotation)
     origin, inner = typing.get_origin(annotation), typing.get_args(annotation)
     if hasattr(annotation, "_fields"):
-        names, inner = zip(*typing.get_type_hints(annotation).items())
+        names, inner = zip(*hints_of(annotation).items())
         origin = tuple
     else:
         names = tuple(f"f{at}" for at in range(len(inner)))
     if origin is None:
         return ANNOTATIONS.get(annotation)
-    types = [sql_type(one) or "" for one in inner if one is not type(None)]
-    if not types or not all(types):
+    types = list(takewhile(bool, (sql_type(one, depth + 1) or "" for one in inner if one is not type(None))))
+    if not types or len(types) + inner.count(type(None)) < len(inner):
         return None
     if origin is tuple:
         return DataTypes.ROW(map(DataTypes.FIELD, names, types))
@@ -57,15 +86,46 @@ def sql_type(annotation: Any) -> str | None:
     return types[0] if len(inner) == 2 and len(types) == 1 else None
 
 
+def with_tuples(annotation: Any) -> Callable[[Any], Any] | None:
+    """Makes tuples of the rows in a value of a SQL type, where the annotation has them. None if it has none."""
+    annotation = unaliased(annotation)
+    is_named = hasattr(annotation, "_fields")
+    origin = tuple if is_named else typing.get_origin(annotation)
+    inner = [with_tuples(one) for one in (hints_of(annotation).values() if is_named else typing.get_args(annotation))]
+    if origin is not tuple and not any(inner):
+        return None
+    if origin not in (tuple, list, dict):
+        return next(filter(None, inner))
+    parts, make = [one or (lambda value: value) for one in inner], annotation._make if is_named else tuple
+    converters: dict[Any, Callable[[Any], Any]] = {
+        tuple: lambda row: make(one(value) for one, value in zip(parts, row)),
+        list: lambda items: list(map(parts[0], items)),
+        dict: lambda entries: {parts[0](key): parts[1](value) for key, value in entries.items()},
+    }
+    return lambda value: None if value is None else converters[origin](value)
+
+
+def parameters_of(function: Any) -> Any:
+    if sys.version_info < (3, 14):
+        return inspect.signature(function).parameters.values()
+    return inspect.signature(function, annotation_format=import_module("annotationlib").Format.FORWARDREF).parameters.values()
+
+
 def annotated(function: Any) -> Declaration:
     """A plain function, whose annotations give its types."""
-    hints, parameters = typing.get_type_hints(function), inspect.signature(function).parameters.values()
-    result = hints.get("return")
+    hints, parameters = hints_of(function), parameters_of(function)
+    result = unaliased(hints.get("return"))
     is_table = typing.get_origin(result) in STREAMS
     inputs = [sql_type(hints.get(one.name)) or "ANY" for one in parameters]
     is_fixed = all(one.default is one.empty and one.kind is not one.VAR_POSITIONAL for one in parameters)
-    result = sql_type(typing.get_args(result)[0] if is_table else result)
-    return Declaration("table" if is_table else "scalar", function, inputs if is_fixed else None, result, None, "general")
+    ty = sql_type(typing.get_args(result)[0] if is_table else result)
+    if ty is None and "return" in hints:
+        name = getattr(result, "__qualname__", result) if typing.get_origin(result) is None else result
+        raise Refusal(f"the annotation {name} of its result has no SQL type; wrap the function in udf(.., result_type=..)")
+    found = Declaration("table" if is_table else "scalar", function, inputs if is_fixed else None, ty, None, "general")
+    if is_fixed:
+        found.converters = [None if ty == "ANY" else with_tuples(hints[one.name]) for one, ty in zip(parameters, inputs)]
+    return found
 
 
 def is_asynchronous(found: Declaration) -> bool:
@@ -130,6 +190,7 @@ class Instance:
         self.has_positional_rows = Row._is_positional
         self.kind, self.result, self.parameters, self.done = found.kind, result, parameters, done
         self.target: Any = found.function
+        self.converters = [(at, convert) for at, convert in enumerate(found.converters) if convert]
         if isinstance(self.target, UserDefinedFunction):
             # Calls of one function share no fields, as in PyFlink. What cannot be copied is shared.
             try:
@@ -169,7 +230,10 @@ class Instance:
         if self.vectorized:
             return self.vectorized(body)
         reader, function, append = Reader(body), self.function, self.done.append
-        rows = zip(*read_batch(self.parameters, reader)) if self.parameters else repeat((), reader.rows)
+        columns = list(read_batch(self.parameters, reader)) if self.parameters else []
+        for at, convert in self.converters:
+            columns[at] = list(map(convert, columns[at]))
+        rows = zip(*columns) if columns else repeat((), reader.rows)
         if self.call_all:
             return write_batch(self.result, self.call_all(list(rows)))
         if self.kind == "table":

@@ -385,6 +385,8 @@ class Declaration:
     """What `udf`, `udtf` and `udaf` return. In a job's own program, a call of it is an expression."""
 
     runs_here = False
+    # For each argument of a plain function, what gives it its annotated type.
+    converters: Sequence[Any] = ()
 
     def __init__(self, kind: str, function: Any, inputs: Any, result: Any, deterministic: bool | None, style: str) -> None:
         if style not in ("general", "pandas", "arrow"):

@@ -38,7 +38,7 @@ def test_a_program_prints_what_pyflink_does(name):
         ),
         (
             "def f(n):\n    return 1 // n\nenv.from_collection([1, 0]).map(f).print()",
-            ["for the row 0", "line 6, in f", "ZeroDivisionError"],
+            ["for the row 0", 'job.py", line 6, in f', "return 1 // n", "ZeroDivisionError"],
         ),
         ("import os\nenv.from_collection([1]).map(os._exit).print()", ["its process ended"]),
         (

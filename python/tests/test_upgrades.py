@@ -1,8 +1,10 @@
 """Edits of a program that would give its state another meaning."""
 
+import builtins
 import re
 import subprocess
 import time
+from collections import OrderedDict
 
 import pytest
 
@@ -87,6 +89,11 @@ def test_the_uid_that_a_refusal_names_keeps_the_state(tmp_path):
     assert run(tmp_path, body.format([(1, None), (2, None)])) is None
     stem = re.search(r"the uid '(.*?)-1of2'", run(tmp_path, body.format([(2, None), (1, None)])))[1]
     assert run(tmp_path, body.format([(2, f"{stem}-2of2"), (1, f"{stem}-1of2")])) is None
+
+
+@pytest.mark.parametrize("kind", [dict, builtins.frozendict, OrderedDict])
+def test_a_fingerprint_sees_the_items_of_a_mapping(kind):
+    assert fingerprint(kind(a=1)) == fingerprint(kind(a=1)) != fingerprint(kind(a=2))
 
 
 def test_a_fingerprint_sees_slots_and_evaluates_no_proxy():

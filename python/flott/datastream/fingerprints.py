@@ -15,6 +15,7 @@ from typing import Any
 
 # How much of a function its fingerprint covers.
 TRAITS_MAX, DEPTH_MAX = 2000, 8
+MAPPINGS = ("dict", "frozendict", "defaultdict", "OrderedDict", "Counter", "mappingproxy")
 
 
 def fingerprint(*parts: Any) -> str:
@@ -50,8 +51,10 @@ def traits(part: Any, depth: int) -> Iterator[object]:
         inner = [part.__func__, part.__self__]
     elif kind is partial:
         inner = [part.func, part.args, part.keywords]
-    elif kind in (list, dict):
-        inner = part.items() if kind is dict else part
+    elif kind is list:
+        inner = part
+    elif kind.__name__ in MAPPINGS:
+        inner = part.items()
     elif issubclass(kind, tuple):
         inner = tuple.__iter__(part)
     elif kind in (set, frozenset):

@@ -2,25 +2,34 @@
 
 from __future__ import annotations
 
+import copy
 import io
 import marshal
 import pickle
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import fields
 from datetime import date, datetime, timezone
 from decimal import Decimal
+from enum import Enum
 from functools import lru_cache
 from numbers import Number
-from types import CodeType, FunctionType
+from types import FunctionType
 from typing import Any
 from zlib import crc32
 
 from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, RowKind, in_order_of_names, named_row
 
-from ..optional import library
+from ..pickling import global_names, is_copied_class, pickler
+from . import classes as class_names
 
 PROTOCOL = 4
 IMMUTABLE = frozenset([str, int, float, bool, bytes, type(None), Decimal, date, datetime])
+WITHOUT_FORMS = frozenset([str, int, bool, bytes, type(None), date])
+# How the keys of a map are hashed. At first, a row went by the given order of its names, and any other object by its pickle.
+SORTS_NAMES, OPENS_OBJECTS = 1, 2
+# Equal objects of these packages have equal pickles.
+PICKLED_ALIKE = sys.stdlib_module_names | {"flott", "flott_host"}
 # Between stages, a Row may be this mark and a pickle of its pickled names and its values. Naming its class costs more than all that.
 ROW_MARK = b"R"
 # Or this mark and a pickle of its key and the row, if the bytes of the key do not tell its form.
@@ -40,7 +49,7 @@ def dumps(value: object) -> bytes:
         return pickle.dumps(value, PROTOCOL)
     except UNPICKLABLE:
         # A class that was defined within a function has no name to be found by.
-        return bytes(library("cloudpickle").dumps(value, PROTOCOL))
+        return class_names.dumps_with_code(value, PROTOCOL)
 
 
 def checked(value: object, subject: str) -> bytes:
@@ -71,9 +80,18 @@ def copied(value: Any) -> Any:
     return value if is_immutable else pickle.loads(checked(value, "a row"))
 
 
+def compared_fields(key: Any) -> dict[str, Any] | None:
+    """Those of a dataclass that has no `__eq__` of its own."""
+    if not hasattr(type(key), "__dataclass_fields__") or getattr(getattr(type(key).__eq__, "__code__", None), "co_filename", "") != "<string>":
+        return None
+    return {field.name: getattr(key, field.name) for field in fields(key) if field.compare}
+
+
 def canonical(key: Any) -> Any:
     """One of all equal values of a type."""
-    if isinstance(key, set | frozenset | dict):
+    if type(key) in WITHOUT_FORMS:
+        return key
+    if isinstance(key, set | frozenset | Mapping):
         raise TypeError("its items have no fixed order")
     if isinstance(key, Decimal) and key.is_finite():
         whole, _, fraction = f"{key:f}".partition(".")
@@ -85,6 +103,12 @@ def canonical(key: Any) -> Any:
         return named_row(list(key._fields), list(map(canonical, key)))
     if isinstance(key, tuple | list):
         return getattr(key, "_make", type(key))(map(canonical, key))
+    if parts := compared_fields(key):
+        key = copy.copy(key)
+        for name, part in parts.items():
+            object.__setattr__(key, name, canonical(part))
+    elif type(key).__module__ == "uuid" and hasattr(key, "is_safe"):
+        return type(key)(int=key.int)
     return key + 0.0 if type(key) is float else key.astimezone(timezone.utc) if isinstance(key, datetime) and key.tzinfo else key
 
 
@@ -92,18 +116,29 @@ def has_forms(key: Any) -> bool:
     """Whether `canonical` gives the same for other keys of its type."""
     if isinstance(key, tuple | list | Row):
         return any(map(has_forms, key))
+    if type(key) not in WITHOUT_FORMS and (parts := compared_fields(key)):
+        return any(map(has_forms, parts.values()))
     return isinstance(key, Decimal) or type(key) is float and not key or isinstance(key, datetime) and key.tzinfo is not None
 
 
-def stable_hash(key: Any, sorts_names: bool) -> int:
+def stable_hash(key: Any, revision: int) -> int:
     """Equal for all keys that a dict takes for one, in every process."""
     if isinstance(key, str):
         return crc32(key.encode("utf-8", "surrogatepass"))
     if isinstance(key, Number):
         return crc32(b"%d" % hash(key))
     if isinstance(key, tuple | Row | frozenset):
-        parts = [stable_hash(part, sorts_names) for part in (in_order_of_names(key) if sorts_names and isinstance(key, Row) else key)]
+        is_sorted = revision >= SORTS_NAMES and isinstance(key, Row)
+        parts = [stable_hash(part, revision) for part in (in_order_of_names(key) if is_sorted else key)]
         return crc32(repr(sorted(parts) if isinstance(key, frozenset) else parts).encode())
+    if revision >= OPENS_OBJECTS:
+        if isinstance(key, Enum):
+            return stable_hash(key.name, revision)
+        if (items := key if isinstance(key, Mapping) else compared_fields(key)) is not None:
+            return sum(stable_hash(item, revision) for item in items.items()) & 0xFFFFFFFF
+        if not isinstance(key, date) and type(key).__module__.partition(".")[0] not in PICKLED_ALIKE:
+            # Only its class knows which objects are equal.
+            return 0
     return crc32(key_bytes(key))
 
 
@@ -114,11 +149,11 @@ def key_bytes(key: object) -> bytes:
     if type(key) is int:
         return b"i%d" % key
     buffer = io.BytesIO()
-    pickler = pickle.Pickler(buffer, PROTOCOL)
+    writer = pickle.Pickler(buffer, PROTOCOL)
     # Otherwise the bytes would depend on which of its parts are one object.
-    pickler.fast = True
+    writer.fast = True
     try:
-        pickler.dump(canonical(key))
+        writer.dump(canonical(key))
     except (*UNPICKLABLE, ValueError) as error:
         raise Refusal(f"{key!r:.200} cannot be a key: {error}; use a string, a number or a tuple of those") from None
     return buffer.getvalue()
@@ -170,13 +205,6 @@ class Pickled:
             self.stored = None
 
 
-def global_names(code: CodeType) -> set[str]:
-    import dis
-
-    own = {one.argval for one in dis.get_instructions(code) if one.opname == "LOAD_GLOBAL"}
-    return own.union(*(global_names(inner) for inner in code.co_consts if isinstance(inner, CodeType)))
-
-
 def check_defined(function: FunctionType) -> None:
     """An empty cell raises ValueError."""
     for cell in function.__closure__ or ():
@@ -188,8 +216,8 @@ def check_defined(function: FunctionType) -> None:
 def with_code(value: object, classes: set[str], is_early: bool = False) -> bytes:
     """Adds the names of the main program's classes that it holds."""
 
-    class Noting(library("cloudpickle").Pickler):  # type: ignore[misc]
-        def reducer_override(self, part: object) -> Any:
+    class Noting(pickler()):  # type: ignore[misc]
+        def reducer_override(self, part: Any) -> Any:
             if type(part) is Pickled and part.stored:
                 classes.update(part.classes)
                 return pickle.loads, (part.stored,)
@@ -200,7 +228,8 @@ def with_code(value: object, classes: set[str], is_early: bool = False) -> bytes
                 classes.add(part.__qualname__)
             elif is_early and isinstance(part, FunctionType) and (part.__module__ == "__main__" or "<" in part.__qualname__):
                 check_defined(part)
-            return super().reducer_override(part)
+            reduced = super().reducer_override(part)
+            return class_names.sent(part, reduced) if is_copied_class(part, reduced) else reduced
 
     Noting(buffer := io.BytesIO()).dump(value)
     return buffer.getvalue()

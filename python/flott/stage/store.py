@@ -10,7 +10,7 @@ from weakref import WeakSet
 from flott_host.pyflink import Refusal
 
 from .channel import FETCH, VALUE, Channel
-from .pickles import IMMUTABLE, UNPICKLABLE, NameOrders, checked, dumps, key_bytes, stable_hash
+from .pickles import IMMUTABLE, OPENS_OBJECTS, UNPICKLABLE, NameOrders, checked, dumps, key_bytes, stable_hash
 
 Record = dict[Any, Any]
 
@@ -262,11 +262,11 @@ class ListView:
 class PagedMap:
     """Linear hashing. The first page is a part of the record, and the others are read when a key needs them."""
 
-    def __init__(self, slot: Any, first: dict[Any, Any] | None = None, count: int = 1, size: int = 0, sorts_names: bool = False) -> None:
+    def __init__(self, slot: Any, first: dict[Any, Any] | None = None, count: int = 1, size: int = 0, revision: int = 0) -> None:
         self.slot, self.count, self.size, self.readers = slot, count, size, 0
         self.first = first or {}
-        # Older snapshots have spread rows over their pages by the given order of their names.
-        self.sorts_names = sorts_names or count == 1
+        # A stored map keeps the hash by which its keys are spread.
+        self.revision = OPENS_OBJECTS if count == 1 else revision
         self.pages: dict[int, dict[Any, Any]] = {}
         self.used: set[int] = set()
         # Of what is stored of the cached pages.
@@ -274,11 +274,11 @@ class PagedMap:
         self.has_lost_pages, self.read_bytes = False, 0
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return PagedMap, (self.slot, self.first, self.count, self.size, self.sorts_names)
+        return PagedMap, (self.slot, self.first, self.count, self.size, self.revision)
 
     def number_of(self, key: Any) -> int:
         low = 1 << self.count.bit_length() - 1
-        number = stable_hash(key, self.sorts_names) & 2 * low - 1
+        number = stable_hash(key, self.revision) & 2 * low - 1
         return number if number < self.count else number - low
 
     def stored(self, store: Store, number: int) -> dict[Any, Any]:

@@ -19,12 +19,12 @@ pub const PYTHON: &[Sources] = &[
         __init__ asynchronous bytecode calls columns main pyflink vectors wire),
     sources!("../../../", "python/flott/", ".py":
         __init__ connection default errors expressions frames functions gateway jobs launch namespaces optional
-        program results shipping tables testing text values),
+        pickling program results shipping tables testing text values),
     sources!("../../../", "python/flott/datastream/", ".py":
         __init__ api common descriptors endpoints environment files fingerprints formats functions graph kafka streams
         translation triggers typeinfo windows),
     sources!("../../../", "python/flott/stage/", ".py":
-        __init__ chain channel context endpoints operators pickles serving state store timers windowing),
+        __init__ chain channel classes context endpoints operators pickles serving state store timers windowing),
     sources!("../../../", "python/flott/tableapi/", ".py":
         __init__ bindings conversions environment expressions ordering results schema table windows),
 ];
