@@ -2,10 +2,11 @@
 # shellcheck shell=bash
 
 MANYLINUX_GLIBC=2.28
+MANYLINUX_GCC=16
 
 # use_manylinux: installs conda-forge's compilers once, and points cargo at them. Returns 1 without micromamba, mamba and conda.
 use_manylinux() {
-  local home=$FLOTT_CACHE/manylinux-$MANYLINUX_GLIBC platform=linux-64 installer tool host
+  local home=$FLOTT_CACHE/manylinux-$MANYLINUX_GLIBC-gcc$MANYLINUX_GCC platform=linux-64 installer tool host
   [ "$(uname -m)" = x86_64 ] || platform=linux-$(uname -m)
   tool=$home/bin/$(uname -m)-conda-linux-gnu
   if [ ! -x "$home/bin/patchelf" ]; then
@@ -13,7 +14,7 @@ use_manylinux() {
     say "installing compilers for glibc $MANYLINUX_GLIBC"
     rm -rf "$home"
     "$installer" create --quiet --yes --prefix "$home" --override-channels --channel conda-forge \
-      "gxx_impl_$platform=13" "sysroot_$platform=$MANYLINUX_GLIBC" patchelf >&2 || fail "$installer cannot install the compilers (see above)"
+      "gxx_impl_$platform=$MANYLINUX_GCC" "sysroot_$platform=$MANYLINUX_GLIBC" patchelf >&2 || fail "$installer cannot install the compilers (see above)"
   fi
   command -v perl >/dev/null || apt_install perl || fail "perl is missing, which OpenSSL's build needs; install it"
   host=$(rustc --print host-tuple | tr a-z- A-Z_)
