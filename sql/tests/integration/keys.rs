@@ -505,7 +505,7 @@ fn a_random_condition_of_an_outer_join_retracts_what_it_passed() {
         ("SELECT id FROM t WHERE EXISTS (SELECT * FROM v WHERE boss = k AND ?)", &[]),
     ];
     let joined = queries.iter().flat_map(|(sql, rows)| conditions.map(|one| (sql.replace('?', one), *rows)));
-    let unnested = "SELECT id, k FROM t LEFT JOIN UNNEST(ARRAY[1, 2]) AS u (k) ON RAND() < 0.3 * k";
+    let unnested = "SELECT id, k FROM t LEFT JOIN UNNEST(ARRAY[1, 2]) AS u (k) ON MOD(EXTRACT(MILLISECOND FROM NOW()), 3) = k";
     let wanted = BTreeMap::from_iter(joined.chain([(unnested.to_string(), &[][..])]));
     check_all("queries", &Vec::from_iter(wanted.keys().map(String::as_str)), |sql| {
         let rows = Vec::from_iter(wanted[*sql].iter().map(|row| row.to_string()));
@@ -514,7 +514,23 @@ fn a_random_condition_of_an_outer_join_retracts_what_it_passed() {
     let error = STREAMING
         .table(&setup, "SELECT id FROM t LEFT JOIN v ON boss = k AND RAND(id + k) < 0.5")
         .unwrap_err();
-    assert!(error.contains("is not deterministic") && error.contains("inner SELECT"), "{error}");
+    assert!(error.contains("RAND(id + k) is not deterministic") && error.contains("inner SELECT"), "{error}");
+}
+
+#[test]
+fn an_outer_join_of_changes_draws_for_each_pair_and_is_shared() {
+    let folder = Folder::new();
+    folder.add("all", &Vec::from_iter((0..200).map(|id| json!({"op": "c", "after": {"id": id, "boss": 2}}))));
+    let setup = folder.input("", "") + "CREATE VIEW v (k) AS VALUES (2);";
+    for condition in ["RAND() < 0.5", "RAND_INTEGER(4) < 2"] {
+        let sql =
+            format!("SELECT COUNT(id) BETWEEN 50 AND 150 FROM v LEFT JOIN t ON boss = k AND {condition}");
+        assert_eq!(STREAMING.table(&setup, &sql).unwrap()[1..], ["TRUE"], "{sql}");
+    }
+    let twice = "EXPLAIN WITH j AS (SELECT a.id, b.pay FROM t a LEFT JOIN t b ON a.boss = b.id AND b.pay < UNIX_TIMESTAMP())
+        SELECT id, pay FROM j UNION ALL SELECT pay, id FROM j";
+    let plan = STREAMING.table(&setup, twice).unwrap().concat();
+    assert_eq!(plan.matches("all rows of both inputs").count(), 1, "{plan}");
 }
 
 #[test]

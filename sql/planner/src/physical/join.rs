@@ -314,13 +314,21 @@ impl Lowering<'_> {
     /// Whether a join tests retractions with a condition that is not deterministic. Only the plan of a restored job may.
     pub(super) fn retests(&self, rel: &Rel, retracts: bool, on: &[Expr]) -> Result<bool> {
         match on.iter().find(|one| retracts && !one.is_deterministic()) {
-            Some(condition) if self.settings.pins_outer_conditions() => {
+            Some(mut call) if self.settings.pins_outer_conditions() => {
+                while let Some(inner) = call.children().iter().find(|one| !one.is_deterministic()) {
+                    call = inner;
+                }
                 let names = Vec::from_iter(rel.fields.iter().map(|field| field.name.clone()));
                 let error = Error::user(format!(
                     "{} is not deterministic, so a retraction in this join would not find the partners of its row",
-                    condition.show(&names)
+                    call.show(&names)
                 ));
-                Err(located(rel.span, error.with_remedy("compute that value in an inner SELECT")))
+                Err(located(
+                    rel.span,
+                    error.with_remedy(
+                        "compute that value in an inner SELECT, or move the condition to the outer WHERE",
+                    ),
+                ))
             }
             found => Ok(found.is_some()),
         }

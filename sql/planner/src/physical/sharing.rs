@@ -12,12 +12,20 @@ use flott_expr::Expr;
 use self::order::{Sides, may_hold_back, upstream};
 use super::node::{Node, Step};
 use super::plan::Plan;
+use crate::exprs::ExprExt;
 use crate::table::{Source, WATERMARK_OPTIONS};
 
 /// Whether a scan can pause for long without failing, or holding up another.
 fn may_pause(source: &Source) -> bool {
     let is_aligned = source.info.options.contains_key(&format!("{WATERMARK_OPTIONS}alignment.group"));
     source.scan.is_rereadable() && source.scan.shared().is_none() && !is_aligned
+}
+
+/// Two uses of `RAND()` must differ, but two of `NOW()` need not. Each reader keeps its own processing time.
+fn may_share(expr: &Expr, shares_clocks: bool) -> bool {
+    let is_time =
+        |part: &Expr| shares_clocks && part.is_clock() && !matches!(part.as_call(), Some(("PROCTIME", _)));
+    expr.replace(&mut |part| is_time(part).then(|| Expr::null(part.ty.clone()))).is_deterministic()
 }
 
 impl Plan {
@@ -38,12 +46,13 @@ impl Plan {
         let (start, feeds_join) = (self.nodes.len(), is_joined || matches!(node.step, Step::HashJoin(_)));
         let inputs: Vec<usize> =
             node.inputs.drain(..).map(|input| self.add(input, feeds_join, originals)).collect();
+        let shares_clocks = self.settings.pins_outer_conditions();
         let is_same = |other: &Step| match (other, &node.step) {
             (Step::Scan(one), Step::Scan(other)) => Rc::ptr_eq(one, other),
             _ if self.settings.without_rules => false,
             (Step::Calc { filter, project }, Step::Calc { filter: other_filter, project: other }) => {
                 (filter, project) == (other_filter, other)
-                    && filter.iter().chain(project).all(Expr::is_deterministic)
+                    && filter.iter().chain(project).all(|one| may_share(one, shares_clocks))
             }
             (Step::Union, Step::Union) => true,
             (Step::Unnest(one), Step::Unnest(other)) => format!("{one:?}") == format!("{other:?}"),

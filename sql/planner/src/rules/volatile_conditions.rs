@@ -9,12 +9,25 @@ use crate::logical::{Field, Op, Rel};
 
 pub const RULE: Rewrite = Rewrite::Nodes(rewrite);
 
+/// The right rows that a left row meets.
+#[derive(Clone, Copy, PartialEq)]
+enum Partners {
+    /// Also those that come later.
+    Stored,
+    One,
+    Several,
+}
+
+fn if_not_less(compared: [Expr; 2], [then, otherwise]: [Expr; 2]) -> Expr {
+    let ty = then.ty.clone();
+    Expr { kind: ExprKind::Call("CASE", vec![predicate(">=", compared.into()), then, otherwise]), ty }
+}
+
 /// The new columns. The condition first numbers them behind those of the join.
 struct Added {
     width: usize,
     left_width: usize,
-    /// Whether a new right row also makes pairs.
-    is_symmetric: bool,
+    partners: Partners,
     /// The side of each, and its value there.
     columns: Vec<(usize, Expr)>,
 }
@@ -27,29 +40,47 @@ impl Added {
         column
     }
 
-    /// What stands for a call that is not deterministic by itself.
+    /// What stands for a call that is not deterministic by itself. Without one, lowering refuses the join or remembers its pairs.
     fn replacement(&mut self, call: &Expr) -> Option<Expr> {
         (!call.is_deterministic() && call.children().iter().all(Expr::is_deterministic)).then_some(())?;
-        if call.is_clock() && self.is_symmetric {
-            // The later of two rows makes their pair.
-            let now = Expr::call("CURRENT_TIMESTAMP", Vec::new()).ok()?;
-            let is_left = predicate(">=", [0, 1].map(|side| self.column(side, now.clone())).into());
-            let [left, right] = [0, 1].map(|side| self.column(side, call.clone()));
-            return Some(Expr {
-                kind: ExprKind::Call("CASE", vec![is_left, left, right]),
-                ty: call.ty.clone(),
-            });
-        }
+        let is_symmetric = self.partners == Partners::Stored;
         match &columns([call])[..] {
+            [] if call.is_clock() && is_symmetric => self.of_later_row(call),
+            [] if is_symmetric => self.of_pair(call).or_else(|| Some(self.column(0, call.clone()))),
+            // All partners of a row would get one draw.
+            [] if !call.is_clock() && self.partners == Partners::Several => None,
             [] => Some(self.column(0, call.clone())),
             // It would also be computed for rows without a partner.
             _ if call.can_fail() => None,
             [.., last] if *last < self.left_width => Some(self.column(0, call.clone())),
-            [first, ..] if *first >= self.left_width && self.is_symmetric => {
+            [first, ..] if *first >= self.left_width && is_symmetric => {
                 Some(self.column(1, call.remap(|at| at - self.left_width)))
             }
             _ => None,
         }
+    }
+
+    fn both(&mut self, call: &Expr) -> [Expr; 2] {
+        [0, 1].map(|side| self.column(side, call.clone()))
+    }
+
+    /// The later of two rows makes their pair.
+    fn of_later_row(&mut self, clock: &Expr) -> Option<Expr> {
+        let times = self.both(&Expr::call("CURRENT_TIMESTAMP", Vec::new()).ok()?);
+        Some(if_not_less(times, self.both(clock)))
+    }
+
+    /// The difference of two draws, modulo their bound, is as random for each pair.
+    fn of_pair(&mut self, call: &Expr) -> Option<Expr> {
+        let bound = match call.as_call()? {
+            ("RAND", _) => Expr::bigint(1),
+            ("RAND_INTEGER", [.., bound]) if bound.is_deterministic() => bound.clone(),
+            _ => return None,
+        };
+        let (bound, draws) = (bound.cast(&call.ty).ok()?, self.both(call));
+        let of_draws = |name, operands| Expr { kind: ExprKind::Call(name, operands), ty: call.ty.clone() };
+        let difference = of_draws("-", draws.to_vec());
+        Some(if_not_less(draws, [difference.clone(), of_draws("+", vec![difference, bound])]))
     }
 
     fn of_side(&self, side: usize) -> Vec<Expr> {
@@ -70,18 +101,19 @@ impl Added {
 }
 
 fn rewrite(rel: &mut Rel) {
-    let (width, is_symmetric) = (rel.width(), rel.is_regular_join());
-    let on = match &mut rel.op {
-        Op::Join { outer, on } if *outer != [false; 2] => on,
-        Op::Temporal(join) if join.is_outer => &mut join.on,
-        Op::Unnest(unnest) => &mut unnest.on,
+    let (width, of_join) =
+        (rel.width(), if rel.is_regular_join() { Partners::Stored } else { Partners::Several });
+    let (on, partners) = match &mut rel.op {
+        Op::Join { outer, on } if *outer != [false; 2] => (on, of_join),
+        Op::Temporal(join) if join.is_outer => (&mut join.on, Partners::One),
+        Op::Unnest(unnest) => (&mut unnest.on, Partners::Several),
         _ => return,
     };
-    let sides = 1 + usize::from(is_symmetric);
+    let sides = 1 + usize::from(partners == Partners::Stored);
     if !rel.inputs[..sides].iter().any(|input| input.updates) {
         return;
     }
-    let mut added = Added { width, left_width: rel.inputs[0].width(), is_symmetric, columns: Vec::new() };
+    let mut added = Added { width, left_width: rel.inputs[0].width(), partners, columns: Vec::new() };
     let replaced = Vec::from_iter(on.iter().map(|one| one.replace(&mut |part| added.replacement(part))));
     if added.columns.is_empty() {
         return;
