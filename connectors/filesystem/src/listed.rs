@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Instant, UNIX_EPOCH};
 
 use flott_connector_base::columns::{picked, to_decode};
 use flott_connector_base::options::{Node, Options};
@@ -28,7 +28,7 @@ use flott_types::{Column, ZoneId};
 use serde::{Deserialize, Serialize};
 
 use crate::decode::{Decoding, Kind, SplitReader, conditions_on, load};
-use crate::late::{LateFiles, Replaced};
+use crate::late::{FILES_MAX, LateFiles, PARTITIONS_MAX, Replaced};
 use crate::partitions::{Partitions, constant};
 use crate::runtime_filters::RuntimeFilters;
 use crate::statistics::{TIME_MAX, estimate, list, of_partitions, placed};
@@ -182,10 +182,10 @@ impl Lookup for Listed {
 }
 
 /// What a reader must know of a file's partition. Stored in snapshots.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Origin {
-    pub values: Vec<Option<String>>,
-    pub format: String,
+    values: Vec<Option<String>>,
+    format: String,
 }
 
 impl Source for Listed {
@@ -207,6 +207,7 @@ impl Source for Listed {
             source: self.clone(),
             state: State::default(),
             late: LateFiles::default(),
+            has_warned: false,
             due: Instant::now(),
             began: Instant::now(),
             current_until: Instant::now(),
@@ -237,11 +238,17 @@ pub struct Enumerator {
     source: Listed,
     state: State,
     late: LateFiles,
+    /// Of the limits of `late`.
+    has_warned: bool,
     due: Instant,
     /// The start of the newest listing, and when the last complete one is outdated.
     began: Instant,
     current_until: Instant,
     backlog: Backlog,
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
 }
 
 impl Enumerator {
@@ -250,18 +257,22 @@ impl Enumerator {
         if let Some(root) = warehouse.location() {
             finish_commits(&Target::at(Path::new(&root), partitions.clone(), Some(warehouse.clone())))?;
         }
-        let is_read =
-            |values: &Values| matches!(follow, Follow::Partitions(_)) && self.state.seen.contains_key(values);
+        let now_ms = now_ms();
+        let is_read = |values: &Values| {
+            matches!(follow, Follow::Partitions(_))
+                && self.state.seen.contains_key(values)
+                && !self.late.is_due(values, now_ms)
+        };
         let is_wanted = |values: &Values| !is_read(values) && self.source.may_match(values);
         let listed = warehouse.partitions(&is_wanted)?.into_iter().filter(|one| is_wanted(&one.values));
-        let listed = listed.map(|one| (Origin { values: one.values, format: one.format }, one.location));
-        let known = self.late.due().into_iter().filter(|(origin, _)| self.source.may_match(&origin.values));
-        (self.state.partitions, self.state.has_listed) = (known.chain(listed).collect(), true);
+        let listed =
+            listed.map(|one| (Origin { values: one.values, format: one.format }, one.location)).collect();
+        (self.state.partitions, self.state.has_listed) = (listed, true);
         Ok(())
     }
 
     fn list_files(&mut self, origin: Origin, location: String) -> Result<()> {
-        let folder = Path::new(&location);
+        let (folder, name) = (Path::new(&location), &self.source.table.info.name);
         let mut files = if exists(folder)? { list_files(folder)? } else { Vec::new() };
         match self.source.follow {
             Follow::No => {}
@@ -269,19 +280,24 @@ impl Enumerator {
                 let before = self.state.seen.insert(origin.values.clone(), files.iter().cloned().collect());
                 files.retain(|file| !before.as_ref().is_some_and(|before| before.contains(file)));
             }
-            Follow::Partitions(_) if self.state.seen.contains_key(&origin.values) => {
-                files = self.late.added(&origin, files).unwrap_or_else(|Replaced| {
+            Follow::Partitions(interval) if self.state.seen.contains_key(&origin.values) => {
+                files = self.late.added(&origin.values, files, now_ms(), interval).unwrap_or_else(|Replaced| {
                     notices::say(&format!(
-                        "the files in {location} were replaced after table '{}' had read them; it reads no more of that partition, since rows could repeat",
-                        self.source.table.info.name
+                        "files in {location} were replaced after table '{name}' had read them, so it reads no more of that partition; \
+                         if the new files came long before the old ones went, their rows were read twice"
                     ));
                     Vec::new()
                 });
             }
             Follow::Partitions(_) => {
                 self.state.seen.insert(origin.values.clone(), BTreeSet::new());
-                self.late.watch(origin.clone(), location, &files);
+                self.late.watch(origin.values.clone(), &files, now_ms());
             }
+        }
+        if self.late.is_full() && !std::mem::replace(&mut self.has_warned, true) {
+            notices::say(&format!(
+                "table '{name}' looks for added files only in the {PARTITIONS_MAX} partitions that changed last, up to {FILES_MAX} files"
+            ));
         }
         (self.state.origin, self.state.files) = (origin, files.into());
         Ok(())

@@ -103,7 +103,7 @@ fn new_partitions_and_files_are_read_once_also_after_a_kill() {
     std::fs::write(ten.with_file_name("late"), "100\n").unwrap();
     std::fs::rename(&eleven, eleven.with_file_name("compacted")).unwrap();
     script.restore();
-    script.wait_for("it reads no more of that partition");
+    script.wait_for("so it reads no more of that partition");
     script.wait_for_lines(1);
     script.wait_for_checkpoint();
     assert_eq!(seen(&script), "[create-time, 100]");
