@@ -10,6 +10,7 @@ import types
 import typing
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from enum import EnumMeta
 from importlib import import_module
 from typing import Any
 
@@ -42,11 +43,18 @@ def global_names(code: types.CodeType) -> set[str]:
     return own.union(*(global_names(inner) for inner in code.co_consts if isinstance(inner, types.CodeType)))
 
 
+def is_importable(module: str) -> bool:
+    registered = library("cloudpickle").list_registry_pickle_by_value()
+    return module != "__main__" and not any(f"{module}.".startswith(f"{name}.") for name in registered)
+
+
 def is_of_program(part: Any) -> bool:
-    """Whether no worker can import it."""
-    module, registered = str(getattr(part, "__module__", "")), library("cloudpickle").list_registry_pickle_by_value()
-    is_registered = any(f"{module}.".startswith(f"{name}.") for name in registered)
-    return module == "__main__" or is_registered or "<" in getattr(part, "__qualname__", "")
+    """Whether no worker finds it by its name."""
+    module = str(getattr(part, "__module__", ""))
+    found = sys.modules.get(module)
+    for name in getattr(part, "__qualname__", part.__name__).split("."):
+        found = getattr(found, name, None)
+    return found is not part or not is_importable(module)
 
 
 def import_submodules(module: object, code: types.CodeType) -> None:
@@ -98,8 +106,25 @@ def with_slots(reduced: Reduced, cls: type) -> Reduced:
     return make, (metaclass, name, bases, {**body, "__slots__": (*slots, *more)}, *rest), *state
 
 
-def of_sentinel(part: Any) -> Reduced:
+def with_members(reduced: Reduced, cls: type) -> Reduced:
+    """cloudpickle keeps only the values of an enum's members, and not what `__init__` has set."""
+
     # Nested functions travel by value.
+    def fill(cls: Any, state: tuple[Any, Any, dict[str, dict[str, Any]]]) -> None:
+        setter, own, members = state
+        setter(cls, own)
+        for name, attributes in members.items():
+            vars(cls[name]).update(attributes)
+
+    members = {
+        member.name: attributes
+        for member in (cls if isinstance(cls, EnumMeta) else ())  # type: ignore[var-annotated]
+        if (attributes := {name: value for name, value in vars(member).items() if not (name[0] == "_" == name[-1])})
+    }
+    return (*reduced[:2], (reduced[5], reduced[2], members), None, None, fill) if members else reduced
+
+
+def of_sentinel(part: Any) -> Reduced:
     def found(name: str, text: str) -> Any:
         made = import_module("builtins").sentinel(name, repr=text)
         # All copies of the program's code and its state then find one object, by its name.
@@ -149,13 +174,13 @@ def pickler() -> Any:
             if kind is typing.ForwardRef:
                 # It holds all globals of its module.
                 return typing.ForwardRef, (part.__forward_arg__,)
-            if kind is CACHED and is_of_program(part):
+            if kind is CACHED and hasattr(part, "__name__") and is_of_program(part):
                 decorator = Call(functools.lru_cache, *part.cache_parameters().values())
                 return operator.methodcaller("__call__", part.__wrapped__), (decorator,)
             if kind in (TYPE_ALIAS, SENTINEL) and is_of_program(part):
                 return self.alias(part) if kind is TYPE_ALIAS else of_sentinel(part)
             reduced = super().reducer_override(part)
-            return with_slots(reduced, part) if is_copied_class(part, reduced) else reduced
+            return with_members(with_slots(reduced, part), part) if is_copied_class(part, reduced) else reduced
 
     return Pickler
 

@@ -123,6 +123,8 @@ class Program:
         self.files: list[str] = []
         self.sent: dict[str, str] = {}
         self.functions: set[str] = set()
+        # Those that its functions have taken along.
+        self.classes: set[type] = set()
         self.harness = Program.harness
         # Whether all sources of the last job end.
         self.is_bounded = False
@@ -157,18 +159,20 @@ class Program:
 
     def pickled(self, function: object) -> Pickled:
         need_cloudpickle()
-        return Pickled(function)
+        pickled = Pickled(function)
+        self.classes |= pickled.classes
+        return pickled
 
     def store_stage(self, name: str, stage: object) -> str:
         # A job that runs may restart, and load its stages again.
         own = f"{self.jobs}-{hashlib.sha256(name.encode()).hexdigest()[:32]}"
-        self.shipment.write(f"{own}.stage", lambda: dump_code(stage))
+        self.shipment.write(f"{own}.stage", lambda: dump_code(stage, self.classes))
         return own
 
     def create_function(self, kind: str, name: str, function: Any) -> None:
         module = f"{OF_PROGRAM}{hashlib.sha256(name.encode()).hexdigest()[:32]}"
         text = "from flott.stage.pickles import load_code\nfunction = load_code({!r})\n"
-        self.shipment.write(f"{module}.py", lambda: text.format(dump_code(function)).encode())
+        self.shipment.write(f"{module}.py", lambda: text.format(dump_code(function, self.classes)).encode())
         self.run(f"CREATE {kind} FUNCTION {name} AS '{module}.function' LANGUAGE PYTHON")
 
     def prepare(self, script: str) -> None:

@@ -45,7 +45,10 @@ def unaliased(annotation: Any) -> Any:
     # An alias may be recursive.
     for _ in range(DEPTH_MAX):
         if type(annotation).__name__ == "TypeAliasType":
-            annotation = annotation.__value__
+            try:
+                annotation = annotation.__value__
+            except NameError:
+                break
         elif hasattr(annotation, "__supertype__"):
             annotation = annotation.__supertype__
         else:
@@ -102,7 +105,13 @@ def with_tuples(annotation: Any) -> Callable[[Any], Any] | None:
         list: lambda items: list(map(parts[0], items)),
         dict: lambda entries: {parts[0](key): parts[1](value) for key, value in entries.items()},
     }
-    return lambda value: None if value is None else converters[origin](value)
+
+    def convert(value: Any) -> Any:
+        # The arguments of a function with defaults may have any type.
+        fits = isinstance(value, Row) and len(value) == len(parts) if origin is tuple else type(value) is origin
+        return converters[origin](value) if fits else value
+
+    return convert
 
 
 def parameters_of(function: Any) -> Any:
@@ -123,8 +132,8 @@ def annotated(function: Any) -> Declaration:
         name = getattr(result, "__qualname__", result) if typing.get_origin(result) is None else result
         raise Refusal(f"the annotation {name} of its result has no SQL type; wrap the function in udf(.., result_type=..)")
     found = Declaration("table" if is_table else "scalar", function, inputs if is_fixed else None, ty, None, "general")
-    if is_fixed:
-        found.converters = [None if ty == "ANY" else with_tuples(hints[one.name]) for one, ty in zip(parameters, inputs)]
+    single = takewhile(lambda one: one.kind is not one.VAR_POSITIONAL, parameters)
+    found.converters = [None if own == "ANY" else with_tuples(hints[one.name]) for one, own in zip(single, inputs)]
     return found
 
 
@@ -182,6 +191,12 @@ def frozen(value: Any) -> Any:
     return value.copy() if hasattr(value, "tolist") and hasattr(value, "copy") or isinstance(value, bytearray) else value
 
 
+def pickled(accumulator: Any) -> bytes:
+    # Only a function that a program has sent can have classes without an importable name, and it has loaded this module.
+    pickles = sys.modules.get("flott.stage.pickles")
+    return bytes(pickles.dumps(accumulator)) if pickles else pickle.dumps(accumulator, 4)
+
+
 class Instance:
     """A function in one task. `done` grows with each finished row."""
 
@@ -190,7 +205,7 @@ class Instance:
         self.has_positional_rows = Row._is_positional
         self.kind, self.result, self.parameters, self.done = found.kind, result, parameters, done
         self.target: Any = found.function
-        self.converters = [(at, convert) for at, convert in enumerate(found.converters) if convert]
+        self.converters = [(at, convert) for at, convert in enumerate(found.converters[: len(parameters)]) if convert]
         if isinstance(self.target, UserDefinedFunction):
             # Calls of one function share no fields, as in PyFlink. What cannot be copied is shared.
             try:
@@ -258,14 +273,14 @@ class Instance:
         accumulators = self.accumulators(reader)
         for place, retracts, *row in zip(*read_batch([INT, BOOLEAN, *self.parameters], Reader(reader.rest))):
             self.done.append((self.target.retract if retracts else self.target.accumulate)(accumulators[place], *row))
-        return write_batch(BYTES, [pickle.dumps(one, 4) for one in accumulators])
+        return write_batch(BYTES, list(map(pickled, accumulators)))
 
     def merge(self, body: memoryview) -> bytes:
         reader = Reader(body)
         accumulators = self.accumulators(reader)
         for place, other in zip(*read_batch([INT, BYTES], Reader(reader.rest))):
             self.done.append(self.target.merge(accumulators[place], [self.load(other)]))
-        return write_batch(BYTES, [pickle.dumps(one, 4) for one in accumulators])
+        return write_batch(BYTES, list(map(pickled, accumulators)))
 
     def results(self, body: memoryview) -> bytes:
         for accumulator in self.accumulators(Reader(body)):

@@ -16,17 +16,20 @@ import pytest
 import flott
 from flott.gateway import executable
 from flott.shipping import modules_beside
+from flott.stage import classes
 from flott.stage.pickles import OPENS_OBJECTS, key_bytes, stable_hash
 from flott.stage.store import PagedMap
 from flott_host.pyflink import Refusal
 
 NEWER_SYNTAX = """
-import functools
+import enum, functools
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 import flott
 from flott.datastream import StreamExecutionEnvironment
+from pyflink.table import EnvironmentSettings, TableEnvironment
+from pyflink.table.udf import AggregateFunction, udaf
 lazy import json
 lazy import xml.dom
 if TYPE_CHECKING:
@@ -41,6 +44,14 @@ class Node:
     value: Cents
     next: Node | None = None
 
+class Tier(enum.Enum):
+    GOLD = "gold", 20
+    def __init__(self, _, discount):
+        self.discount = discount
+
+class Point(NamedTuple):
+    parts: Sequence[int]
+
 @functools.cache
 def fib(n: Cents) -> Tree:
     return n if n < 2 else fib(n - 1) + fib(n - 2)
@@ -54,7 +65,7 @@ def _(value: int):
     return "int"
 
 def describe(n: int) -> Sequence[object]:
-    return [json.dumps([n]), xml.dom.XML_NAMESPACE[:4], fib(n), kind(n), kind(""), Node(n, Node(0)), MISSING]
+    return [json.dumps([n]), xml.dom.XML_NAMESPACE[:4], fib(n), kind(n), kind(""), Tier.GOLD.discount, Point(n), Node(n, Node(0)), MISSING]
 
 env = StreamExecutionEnvironment.get_execution_environment()
 rows = env.from_collection([10]).map(describe).rebalance().map(lambda row: [*row, row[-1] is MISSING])
@@ -71,6 +82,20 @@ assert [n for _, n in prices.key_by(lambda row: row[0]).reduce(lambda a, b: (a[0
 def described(n):
     return repr(describe(n))
 
+class Sum(AggregateFunction):
+    @dataclass
+    class Total:
+        n: int = 0
+    def create_accumulator(self):
+        return Sum.Total()
+    def accumulate(self, total, n):
+        total.n += n
+    def get_value(self, total):
+        return total.n
+
+tables = TableEnvironment.create(EnvironmentSettings.in_batch_mode())
+tables.create_temporary_function("total", udaf(Sum(), result_type="BIGINT"))
+assert [row[0] for row in tables.execute_sql("SELECT total(n) FROM (VALUES 1, 2) AS v (n)").collect()] == [3]
 assert flott.sql("SELECT described(10)").rows() == [(repr(describe(10)),)]
 """
 
@@ -79,6 +104,7 @@ import enum, sys, time
 from collections import defaultdict
 from dataclasses import dataclass
 from flott.datastream import *
+import model
 
 @dataclass(frozen=True, slots=True)
 class Tags:
@@ -93,6 +119,14 @@ class Twice(Source):
             while n == 1 and WAITS:
                 time.sleep(0.05)
             yield n, n + 1
+
+def make(kind):
+    class Made:
+        label = kind
+    return Made
+
+# The second run sends them in the other order.
+MADE = {kind: make(kind) for kind in sorted("ab", reverse=WAITS)}
 
 def main():
     class Phase(enum.Enum):
@@ -120,14 +154,16 @@ def main():
 
         def process_element(self, row, ctx):
             n, event = row
-            values = [Phase.OPEN, Keep.Nested(1), Tags(frozenset()), Local(1), event, defaultdict(lambda: 0)]
+            values = [Phase.OPEN, Keep.Nested(1), Tags(frozenset()), Local(1), model.Row(1), event, defaultdict(lambda: 0)]
             keys = [key for at in range(300) for key in (Tags(frozenset(["a", "b", "c", str(at)])), Local(at))]
             if n == 0:
-                self.value.update(values)
+                self.value.update((values, [MADE[kind]() for kind in "ab"]))
                 self.map.put_all(dict.fromkeys(keys, 1))
                 open("stored", "w").close()
             else:
-                yield self.value.value() == values, isinstance(event, Event), sum(map(self.map.contains, keys))
+                stored, made = self.value.value()
+                is_same = stored == values and list(map(type, made)) == [MADE["a"], MADE["b"]]
+                yield is_same, isinstance(event, Event), sum(map(self.map.contains, keys))
 
     env = StreamExecutionEnvironment.get_execution_environment()
     events = env.from_source(Twice()).uid("twice").map(lambda n: (n, Paid(5))).uid("paid")
@@ -135,6 +171,18 @@ def main():
     env.execute()
 
 main()
+"""
+
+MODEL = """
+from dataclasses import dataclass
+
+def make():
+    @dataclass
+    class Made:
+        n: int
+    return Made
+
+Row = make()
 """
 
 
@@ -146,6 +194,7 @@ def test_a_program_may_use_newer_syntax(tmp_path):
 
 def test_restored_objects_are_of_the_classes_of_the_running_program(tmp_path):
     (tmp_path / "job.py").write_text(RESUMED)
+    (tmp_path / "model.py").write_text(MODEL)
     command = [executable(), "run", "-p1", "--state", "state", "-Dexecution.checkpointing.interval=200ms", "job.py"]
     seen, deadline = set(), time.monotonic() + 200
     with subprocess.Popen(command, cwd=tmp_path) as job:
@@ -182,6 +231,7 @@ class Name:
 EQUAL_KEYS = [
     (Key(Decimal("1.0")), Key(Decimal("1.00"))),
     (Key(datetime.fromisoformat("2026-01-01 01:00+00:00")), Key(datetime.fromisoformat("2026-01-01 02:00+01:00"))),
+    (Noted(1, "a"), Noted(1, "b")),
     (uuid.UUID(int=7, is_safe=uuid.SafeUUID.safe), uuid.UUID(int=7)),
 ]
 UNORDERED_KEYS = [(Key(frozenset([0, 8])), Key(frozenset([8, 0]))), (builtins.frozendict(a=1, b=2), builtins.frozendict(b=2, a=1))]
@@ -198,7 +248,7 @@ def test_a_key_without_an_order_is_refused(key, _):
         key_bytes(key)
 
 
-@pytest.mark.parametrize("one, other", [*EQUAL_KEYS, *UNORDERED_KEYS, (Noted(1, "a"), Noted(1, "b")), (Name("a"), Name("A"))])
+@pytest.mark.parametrize("one, other", [*EQUAL_KEYS, *UNORDERED_KEYS, (Name("a"), Name("A"))])
 def test_equal_keys_of_a_map_have_one_page(one, other):
     assert one == other and stable_hash(one, OPENS_OBJECTS) == stable_hash(other, OPENS_OBJECTS)
 
@@ -216,6 +266,16 @@ def pickled(key):
     return buffer.getvalue()
 
 
+def test_a_stored_object_gets_no_class_that_it_may_not_have(monkeypatch):
+    monkeypatch.setattr(classes, "JOB", {"one": ("A", "1", True), "two": ("B", "1", False), "three": ("B", "2", False)})
+    monkeypatch.setattr(classes, "SUCCESSORS", {})
+    for stored, token in [(("A", "edited", True), "one"), (("B", "2", True), "three"), (("Removed", "", True), "old Removed")]:
+        assert classes.running_token(f"old {stored[0]}", stored) == token
+    for stored in [("A", "2", False), ("B", "3", True)]:
+        with pytest.raises(Refusal, match="several classes"):
+            classes.running_token("other", stored)
+
+
 def test_modules_that_are_not_imported_yet_travel_too(tmp_path):
     (tmp_path / "rules").mkdir()
     files = {"job.py": "lazy import rules.a, os", "rules/__init__.py": "", "rules/a.py": "def f():\n from util import g", "util.py": "", "x.py": ""}
@@ -230,14 +290,17 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, NewType
 if TYPE_CHECKING:
     from numbers import Real
 type Ratio = float
+type Number = Real
 type Tree = list[Tree]
 Id = NewType("Id", int)
 class Pair(NamedTuple):
     n: int
     s: str
 
-def shown(ratio: Ratio, pair: Pair, pairs: list[tuple[Id, str]] | None, other: Real) -> Literal["a", "b"]:
+def shown(ratio: Ratio, pair: Pair, pairs: list[tuple[Id, str]] | None, other: Number) -> Literal["a", "b"]:
     return repr((ratio, pair, pairs, other))
+def optional(pair: Pair, other: Real = None) -> str:
+    return repr(pair)
 def money() -> Decimal: ...
 def tree() -> Tree: ...
 """
@@ -246,10 +309,11 @@ def tree() -> Tree: ...
 def test_arguments_have_their_annotated_types(con, tmp_path):
     (tmp_path / "annotated.py").write_text(ANNOTATED)
     con.sql(f"SET 'python.files' = '{tmp_path / 'annotated.py'}'")
-    for name in ("shown", "money", "tree"):
+    for name in ("shown", "optional", "money", "tree"):
         con.sql(f"CREATE FUNCTION {name} AS 'annotated.{name}' LANGUAGE PYTHON")
     rows = con.sql("SELECT shown(1, ROW(2, 'b'), ARRAY[ROW(3, 'c')], 4)").rows()
     assert rows == [("(1.0, Pair(n=2, s='b'), [(3, 'c')], 4)",)]
+    assert con.sql("SELECT optional(ROW(1, 'a')), optional('ab')").rows() == [("Pair(n=1, s='a')", "'ab'")]
     for name, annotation in [("money", "Decimal"), ("tree", r"list\[.*Tree\]")]:
         with pytest.raises(flott.Error, match=f"the annotation {annotation} of its result has no SQL type"):
             con.sql(f"SELECT {name}()").rows()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import io
 import marshal
 import pickle
@@ -21,7 +20,7 @@ from zlib import crc32
 from flott_host.pyflink import PLAIN_ROW_SIZE, Refusal, Row, RowKind, in_order_of_names, named_row
 
 from ..pickling import global_names, is_copied_class, pickler
-from . import classes as class_names
+from .classes import JOB, dumps_with_code, labels, of_module, sent
 
 PROTOCOL = 4
 IMMUTABLE = frozenset([str, int, float, bool, bytes, type(None), Decimal, date, datetime])
@@ -49,7 +48,7 @@ def dumps(value: object) -> bytes:
         return pickle.dumps(value, PROTOCOL)
     except UNPICKLABLE:
         # A class that was defined within a function has no name to be found by.
-        return class_names.dumps_with_code(value, PROTOCOL)
+        return dumps_with_code(value, PROTOCOL)
 
 
 def checked(value: object, subject: str) -> bytes:
@@ -104,9 +103,10 @@ def canonical(key: Any) -> Any:
     if isinstance(key, tuple | list):
         return getattr(key, "_make", type(key))(map(canonical, key))
     if parts := compared_fields(key):
-        key = copy.copy(key)
-        for name, part in parts.items():
-            object.__setattr__(key, name, canonical(part))
+        # Without what its `__eq__` ignores, such as a cached property.
+        key = object.__new__(type(key))
+        for field in fields(key):
+            object.__setattr__(key, field.name, canonical(parts.get(field.name)))
     elif type(key).__module__ == "uuid" and hasattr(key, "is_safe"):
         return type(key)(int=key.int)
     return key + 0.0 if type(key) is float else key.astimezone(timezone.utc) if isinstance(key, datetime) and key.tzinfo else key
@@ -117,7 +117,8 @@ def has_forms(key: Any) -> bool:
     if isinstance(key, tuple | list | Row):
         return any(map(has_forms, key))
     if type(key) not in WITHOUT_FORMS and (parts := compared_fields(key)):
-        return any(map(has_forms, parts.values()))
+        has_more = len(parts) < max(len(fields(key)), len(getattr(key, "__dict__", ())))
+        return has_more or any(map(has_forms, parts.values()))
     return isinstance(key, Decimal) or type(key) is float and not key or isinstance(key, datetime) and key.tzinfo is not None
 
 
@@ -197,7 +198,7 @@ class Pickled:
     """A function as it was when an operator got it. As in PyFlink, it does not see what a loop assigns to its variables later."""
 
     def __init__(self, value: object) -> None:
-        self.value, self.classes = value, set[str]()
+        self.value, self.classes = value, set[type]()
         try:
             self.stored: bytes | None = with_code(value, self.classes, is_early=True)
         except (*UNPICKLABLE, NameError, ValueError):
@@ -213,8 +214,8 @@ def check_defined(function: FunctionType) -> None:
         raise NameError(missing)
 
 
-def with_code(value: object, classes: set[str], is_early: bool = False) -> bytes:
-    """Adds the names of the main program's classes that it holds."""
+def with_code(value: object, classes: set[type], is_early: bool = False) -> bytes:
+    """Adds the classes that it holds by value."""
 
     class Noting(pickler()):  # type: ignore[misc]
         def reducer_override(self, part: Any) -> Any:
@@ -225,21 +226,26 @@ def with_code(value: object, classes: set[str], is_early: bool = False) -> bytes
                 return pickle.loads, (with_code(part.value, classes),)
             if isinstance(part, type) and part.__module__ == "__main__" and "." not in part.__qualname__:
                 MAIN_CLASSES[part.__qualname__] = part
-                classes.add(part.__qualname__)
             elif is_early and isinstance(part, FunctionType) and (part.__module__ == "__main__" or "<" in part.__qualname__):
                 check_defined(part)
-            reduced = super().reducer_override(part)
-            return class_names.sent(part, reduced) if is_copied_class(part, reduced) else reduced
+            reduced = of_module(part) or super().reducer_override(part)
+            if not is_copied_class(part, reduced):
+                return reduced
+            classes.add(part)
+            return sent(part, reduced)
 
     Noting(buffer := io.BytesIO()).dump(value)
     return buffer.getvalue()
 
 
-def dump_code(value: object) -> bytes:
-    """With the functions and classes of the main program, which no worker can import."""
-    stored = with_code(value, used := set[str]())
-    classes = {name: one for name, one in MAIN_CLASSES.items() if name in used or vars(sys.modules["__main__"]).get(name) is one}
-    return pickle.dumps(sys.version_info[:2]) + stored + with_code(classes, set())
+def dump_code(value: object, of_job: set[type]) -> bytes:
+    """With the functions and classes of the main program, which no worker can import. It adds its classes to those `of_job`."""
+    stored = with_code(value, used := set[type]())
+    names = {one.__qualname__ for one in used if one.__module__ == "__main__"}
+    classes = {name: one for name, one in MAIN_CLASSES.items() if name in names or vars(sys.modules["__main__"]).get(name) is one}
+    stored += with_code(classes, set())
+    of_job |= used
+    return pickle.dumps(sys.version_info[:2]) + stored + pickle.dumps(labels(of_job))
 
 
 def load_code(stored: bytes) -> Any:
@@ -250,4 +256,6 @@ def load_code(stored: bytes) -> Any:
     value = pickle.load(buffer)
     # State names such classes, so that a later version of the program gets it as its own. Loaded last, they share their globals.
     vars(sys.modules["__main__"]).update(pickle.load(buffer))
+    # A job that an earlier version has submitted has no labels.
+    JOB.update(pickle.load(buffer) if buffer.tell() < len(stored) else {})
     return value
