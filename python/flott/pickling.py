@@ -10,7 +10,7 @@ import types
 import typing
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from enum import EnumMeta
+from enum import Enum
 from importlib import import_module
 from typing import Any
 
@@ -23,7 +23,7 @@ LAZY_IMPORT = getattr(types, "LazyImportType", None)
 TYPE_ALIAS = getattr(typing, "TypeAliasType", None)
 SENTINEL = getattr(import_module("builtins"), "sentinel", None)
 CACHED = type(functools.cache(len))
-DISPATCHING = functools.singledispatch(len).__code__
+DISPATCHING = typing.cast(Any, functools.singledispatch(len)).__code__
 
 
 class Call:
@@ -118,7 +118,7 @@ def with_members(reduced: Reduced, cls: type) -> Reduced:
 
     members = {
         member.name: attributes
-        for member in (cls if isinstance(cls, EnumMeta) else ())  # type: ignore[var-annotated]
+        for member in (cls if issubclass(cls, Enum) else ())
         if (attributes := {name: value for name, value in vars(member).items() if not (name[0] == "_" == name[-1])})
     }
     return (*reduced[:2], (reduced[5], reduced[2], members), None, None, fill) if members else reduced

@@ -132,7 +132,7 @@ class Shipment:
 
     def modules(self) -> set[Path]:
         """cloudpickle, and for a cluster those from beside the program."""
-        loaded = {}
+        loaded: dict[str, Path] = {}
         for name, module in list(sys.modules.items()):
             if "." not in name and name not in OWN and hasattr(module, "__dict__"):
                 places = list(vars(module).get("__path__") or [vars(module).get("__file__") or ""])

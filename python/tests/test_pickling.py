@@ -199,9 +199,10 @@ def test_restored_objects_are_of_the_classes_of_the_running_program(tmp_path):
     seen, deadline = set(), time.monotonic() + 200
     with subprocess.Popen(command, cwd=tmp_path) as job:
         # The first two may have begun before the row was stored.
-        while job.poll() is None and len(seen) < 3 and time.monotonic() < deadline:
+        while job.poll() is None and len(seen - {0}) < 3 and time.monotonic() < deadline:
             if (tmp_path / "stored").exists():
-                seen.add(max((path.parent.name for path in tmp_path.glob("state/*/*/*/_metadata")), key=lambda name: (len(name), name), default=""))
+                numbers = (int(path.parent.name.removeprefix("chk-")) for path in tmp_path.glob("state/*/*/*/_metadata"))
+                seen.add(max(numbers, default=0))
             time.sleep(0.05)
         job.terminate()
     (tmp_path / "stored").unlink()
@@ -278,7 +279,8 @@ def test_a_stored_object_gets_no_class_that_it_may_not_have(monkeypatch):
 
 def test_modules_that_are_not_imported_yet_travel_too(tmp_path):
     (tmp_path / "rules").mkdir()
-    files = {"job.py": "lazy import rules.a, os", "rules/__init__.py": "", "rules/a.py": "def f():\n from util import g", "util.py": "", "x.py": ""}
+    files = dict.fromkeys(["rules/__init__.py", "util.py", "unused.py"], "")
+    files |= {"job.py": "lazy import rules.a, os", "rules/a.py": "def f():\n from util import g"}
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     assert modules_beside(tmp_path / "job.py", []) == {tmp_path / "rules", tmp_path / "util.py"}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import io
 import marshal
 import pickle
@@ -81,9 +82,9 @@ def copied(value: Any) -> Any:
 
 def compared_fields(key: Any) -> dict[str, Any] | None:
     """Those of a dataclass that has no `__eq__` of its own."""
-    if not hasattr(type(key), "__dataclass_fields__") or getattr(getattr(type(key).__eq__, "__code__", None), "co_filename", "") != "<string>":
-        return None
-    return {field.name: getattr(key, field.name) for field in fields(key) if field.compare}
+    code = getattr(type(key).__eq__, "__code__", None) if hasattr(type(key), "__dataclass_fields__") else None
+    is_generated = code and code.co_filename == "<string>"
+    return {field.name: getattr(key, field.name) for field in fields(key) if field.compare} if is_generated else None
 
 
 def canonical(key: Any) -> Any:
@@ -129,8 +130,8 @@ def stable_hash(key: Any, revision: int) -> int:
     if isinstance(key, Number):
         return crc32(b"%d" % hash(key))
     if isinstance(key, tuple | Row | frozenset):
-        is_sorted = revision >= SORTS_NAMES and isinstance(key, Row)
-        parts = [stable_hash(part, revision) for part in (in_order_of_names(key) if is_sorted else key)]
+        ordered = in_order_of_names(key) if revision >= SORTS_NAMES and isinstance(key, Row) else key
+        parts = [stable_hash(part, revision) for part in ordered]
         return crc32(repr(sorted(parts) if isinstance(key, frozenset) else parts).encode())
     if revision >= OPENS_OBJECTS:
         if isinstance(key, Enum):
@@ -210,7 +211,7 @@ def check_defined(function: FunctionType) -> None:
     """An empty cell raises ValueError."""
     for cell in function.__closure__ or ():
         _ = cell.cell_contents
-    if missing := global_names(function.__code__).difference(function.__globals__, function.__builtins__):
+    if missing := global_names(function.__code__).difference(function.__globals__, vars(builtins)):
         raise NameError(missing)
 
 
