@@ -8,7 +8,7 @@ import marshal
 import pickle
 import sys
 from collections.abc import Iterable, Mapping
-from dataclasses import fields
+from dataclasses import fields, is_dataclass
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from enum import Enum
@@ -80,11 +80,18 @@ def copied(value: Any) -> Any:
     return value if is_immutable else pickle.loads(checked(value, "a row"))
 
 
+@lru_cache(maxsize=256)
+def field_names(kind: type) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
+    """All fields of a dataclass that has no `__eq__` of its own, and those that it compares."""
+    code = getattr(kind.__eq__, "__code__", None) if is_dataclass(kind) else None
+    if not code or code.co_filename != "<string>":
+        return None
+    return tuple(field.name for field in fields(kind)), tuple(field.name for field in fields(kind) if field.compare)
+
+
 def compared_fields(key: Any) -> dict[str, Any] | None:
-    """Those of a dataclass that has no `__eq__` of its own."""
-    code = getattr(type(key).__eq__, "__code__", None) if hasattr(type(key), "__dataclass_fields__") else None
-    is_generated = code and code.co_filename == "<string>"
-    return {field.name: getattr(key, field.name) for field in fields(key) if field.compare} if is_generated else None
+    names = field_names(type(key))
+    return {name: getattr(key, name) for name in names[1]} if names else None
 
 
 def canonical(key: Any) -> Any:
@@ -103,11 +110,12 @@ def canonical(key: Any) -> Any:
         return named_row(list(key._fields), list(map(canonical, key)))
     if isinstance(key, tuple | list):
         return getattr(key, "_make", type(key))(map(canonical, key))
-    if parts := compared_fields(key):
+    if (names := field_names(type(key))) and names[1]:
         # Without what its `__eq__` ignores, such as a cached property.
-        key = object.__new__(type(key))
-        for field in fields(key):
-            object.__setattr__(key, field.name, canonical(parts.get(field.name)))
+        bare = object.__new__(type(key))
+        for name in names[0]:
+            object.__setattr__(bare, name, canonical(getattr(key, name)) if name in names[1] else None)
+        key = bare
     elif type(key).__module__ == "uuid" and hasattr(key, "is_safe"):
         return type(key)(int=key.int)
     return key + 0.0 if type(key) is float else key.astimezone(timezone.utc) if isinstance(key, datetime) and key.tzinfo else key
@@ -117,9 +125,11 @@ def has_forms(key: Any) -> bool:
     """Whether `canonical` gives the same for other keys of its type."""
     if isinstance(key, tuple | list | Row):
         return any(map(has_forms, key))
-    if type(key) not in WITHOUT_FORMS and (parts := compared_fields(key)):
-        has_more = len(parts) < max(len(fields(key)), len(getattr(key, "__dict__", ())))
-        return has_more or any(map(has_forms, parts.values()))
+    if type(key) in WITHOUT_FORMS:
+        return False
+    if (names := field_names(type(key))) and (compared := names[1]):
+        has_more = len(compared) < max(len(names[0]), len(getattr(key, "__dict__", ())))
+        return has_more or any([has_forms(getattr(key, name)) for name in compared])
     return isinstance(key, Decimal) or type(key) is float and not key or isinstance(key, datetime) and key.tzinfo is not None
 
 
