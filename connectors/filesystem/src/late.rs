@@ -110,7 +110,9 @@ impl LateFiles {
         while self.partitions.len() > PARTITIONS_MAX
             || self.partitions.values().map(|partition| partition.read.len()).sum::<usize>() > FILES_MAX
         {
-            let oldest = self.partitions.iter().min_by_key(|(_, partition)| partition.changed_ms);
+            // One that is too large by itself must not take the others along.
+            let order = |partition: &Partition| (partition.read.len() <= FILES_MAX, partition.changed_ms);
+            let oldest = self.partitions.iter().min_by_key(|(_, partition)| order(partition));
             let Some(values) = oldest.map(|(values, _)| values.clone()) else { return };
             self.partitions.remove(&values);
             self.is_full = true;
@@ -184,6 +186,14 @@ mod tests {
             late.watch(day(number), &[FileEntry { modified_ns, ..files("a").remove(0) }], DAY_MS);
         }
         assert!(late.is_full() && late.partitions.into_keys().eq((2..).take(PARTITIONS_MAX).map(day)));
+    }
+
+    #[test]
+    fn a_partition_with_too_many_files_is_dropped_alone() {
+        let mut late = after(&[]);
+        let file = |number: usize| FileEntry { path: number.to_string().into(), length: 1, modified_ns: 0 };
+        late.watch(day(2), &Vec::from_iter((0..=FILES_MAX).map(file)), DAY_MS);
+        assert!(late.is_full() && late.partitions.into_keys().eq([day(1)]));
     }
 
     #[test]
