@@ -123,26 +123,47 @@ impl<const BYTES: usize> SmallBlocks<BYTES> {
     }
 
     pub fn put(&self, bytes: &[u8]) -> Result<SmallBlock<BYTES>> {
-        let number = self.0.0.borrow_mut().take();
-        let mut block = SmallBlock { scratch: self.0.clone(), number, len: 0 };
+        let mut block = self.reserve();
         block.write(bytes).map(|()| block)
+    }
+
+    /// A block that is written later.
+    pub fn reserve(&self) -> SmallBlock<BYTES> {
+        SmallBlock { scratch: self.0.clone(), number: self.0.0.borrow_mut().take(), len: 0 }
+    }
+
+    /// Reads a part of a block.
+    #[inline]
+    pub fn read_at(&self, position: u64, bytes: &mut [u8]) -> Result<()> {
+        let disk = &mut *self.0.0.borrow_mut();
+        let read = disk.file().and_then(|file| file.read_exact_at(bytes, position));
+        read.map_err(|error| disk.error("read", &error))
+    }
+
+    /// The error for bytes that are not what was written.
+    pub fn damaged(&self) -> Error {
+        self.0.0.borrow().error("read", &io::Error::other("its checksum is wrong"))
     }
 }
 
 impl<const BYTES: usize> SmallBlock<BYTES> {
+    /// Where it begins in the file.
+    #[inline]
+    pub fn position(&self) -> u64 {
+        u64::from(self.number) * BYTES as u64
+    }
+
     pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
         assert!(bytes.len() <= BYTES);
         let disk = &mut *self.scratch.0.borrow_mut();
-        let written =
-            disk.file().and_then(|file| file.write_all_at(bytes, u64::from(self.number) * BYTES as u64));
+        let written = disk.file().and_then(|file| file.write_all_at(bytes, self.position()));
         self.len = bytes.len() as u32;
         written.map_err(|error| disk.error("write", &error))
     }
 
     pub fn read<'a>(&self, buffer: &'a mut [u8; BYTES]) -> Result<&'a [u8]> {
         let (disk, bytes) = (&mut *self.scratch.0.borrow_mut(), &mut buffer[..self.len as usize]);
-        let read =
-            disk.file().and_then(|file| file.read_exact_at(bytes, u64::from(self.number) * BYTES as u64));
+        let read = disk.file().and_then(|file| file.read_exact_at(bytes, self.position()));
         read.map(|()| &*bytes).map_err(|error| disk.error("read", &error))
     }
 }

@@ -16,6 +16,7 @@ struct Shared {
     tables: Cell<usize>,
     bytes: Cell<usize>,
     filter_bytes: Cell<usize>,
+    index_bytes: Cell<usize>,
     touches: Cell<u64>,
     floor: Cell<Floor>,
 }
@@ -26,6 +27,7 @@ pub struct Budget {
     shared: Rc<Shared>,
     bytes: usize,
     filter_bytes: usize,
+    index_bytes: usize,
     /// The floor that this table has last evicted to.
     floor: Floor,
     /// How long the table's rows live after they were last written.
@@ -66,6 +68,14 @@ impl Budget {
             .filter_bytes
             .update(|total| total - std::mem::replace(&mut self.filter_bytes, bytes) + bytes);
         self.shared.filter_bytes.get()
+    }
+
+    /// The same for the index of its spill file.
+    pub(super) fn record_index(&mut self, bytes: usize) -> usize {
+        self.shared
+            .index_bytes
+            .update(|total| total - std::mem::replace(&mut self.index_bytes, bytes) + bytes);
+        self.shared.index_bytes.get()
     }
 
     /// If the operator is over `limit`, the tables of at least average size must shrink.

@@ -1,7 +1,7 @@
 //! A write-back cache from encoded keys to bytes. An empty value is no row.
 //!
 //! A batch calls `begin`, gets a *slot* for each of its keys, and fetches the misses together. Slots are dense
-//! and last until the next `begin`. Short of memory, a table first packs its small rows, and then evicts. Eviction is by age
+//! and last until the next `begin`. Short of memory, a table first packs its small rows, and then evicts to its spill file. Eviction is by age
 //! and size rather than by the engine's clock, whose victims include the newest keys. Those would defeat the key filter's ceiling.
 //!
 //! With a time to live, a key is empty once that time has passed since its last write. The backend drops its row when it
@@ -14,9 +14,11 @@ mod entry;
 mod eviction;
 mod fetch;
 mod key_list;
+mod leaving;
 mod listing;
 mod packed;
 mod snapshot;
+mod spill;
 mod stamps;
 #[cfg(test)]
 mod tests;
@@ -43,6 +45,7 @@ use entry::Entry;
 pub use key_list::KeyList;
 pub use listing::Listing;
 use packed::Packed;
+use spill::Spill;
 pub use stamps::split_stamp;
 use stamps::{NEVER, Stamps, restamp, rewrite_rows};
 use writer::Writer;
@@ -90,6 +93,10 @@ impl Counted {
 pub struct RecordTable {
     entries: Chunks<Entry>,
     packed: Packed,
+    /// Only with a backend that can fetch.
+    spill: Option<Box<Spill>>,
+    /// Whether barriers come often, so that the spill file must hold few dirty rows.
+    has_checkpoints: bool,
     stamps: Option<Stamps>,
     /// Includes every dirty entry, unless there are too many.
     dirty: Option<Vec<u32>>,
@@ -113,6 +120,8 @@ pub struct RecordTable {
     spared: Option<(u64, usize)>,
     /// So much of its memory does not count against the budget.
     allowance: usize,
+    /// What the pool has last allowed the operator.
+    allowed_bytes: usize,
 }
 
 impl RecordTable {
@@ -145,6 +154,9 @@ impl RecordTable {
             // Only now does the latest row of every key end with a time.
             budget.ttl_ms.inspect(|ttl_ms| state.rows_expire(id, *ttl_ms));
             table.filter.restored = state.is_restored().then_some(table.writer.ceiling);
+            table.spill =
+                Some(Box::new(Spill::new(ctx.task.settings.scratch.clone(), &table.hasher, is_log)));
+            table.has_checkpoints = ctx.task.snapshots.last_commit_waits();
         } else {
             state.load(id, &mut |key, value| {
                 let (key, group) = split_group(key)?;
@@ -207,6 +219,7 @@ impl RecordTable {
 
     /// Ends the previous batch, and evicts what exceeds the budget.
     pub fn begin(&mut self) -> Result<()> {
+        self.check_spill()?;
         self.close()?;
         if let Some(spared) = self.spared.as_mut().filter(|_| !self.slots.is_empty()) {
             let entries = self.slots.iter().map(|slot| &self.entries[slot.entry as usize]);
@@ -220,11 +233,12 @@ impl RecordTable {
         if self.stamps.as_mut().is_some_and(Stamps::takes_sweep) {
             self.retain(|_| true);
             self.compact_packed()?;
+            self.trim_spill()?;
         } else if self.packed.gone_bytes() > self.packed.bytes() / 2 {
             self.compact_packed()?;
         }
-        if let Some((state, table)) = self.backend.clone().filter(|(state, _)| state.can_fetch()) {
-            self.fit(&*state, table)?;
+        if let Some((state, _)) = self.backend.clone().filter(|(state, _)| state.can_fetch()) {
+            self.fit(&*state)?;
         }
         if self.emptied > EMPTY_MIN.max(self.entries.len() / 2) {
             self.emptied = 0;
@@ -302,7 +316,7 @@ impl RecordTable {
         look_up: impl Fn(&mut Self, u64, u16, &[u8]) -> T,
     ) -> Vec<T> {
         let hashes: Vec<u64> = keys.clone().map(|(_, key)| self.hasher.hash_one(key)).collect();
-        let has_overflowed = !self.packed.is_empty() || self.is_partial();
+        let has_overflowed = !self.packed.is_empty() || self.has_spilled() || self.is_partial();
         let one = |(at, (group, key))| {
             if let Some(hash) = hashes.get(at + 2 * AHEAD) {
                 self.index.prefetch(*hash);
@@ -311,6 +325,7 @@ impl RecordTable {
                 prefetch(&self.entries[entry]);
             } else if let Some(hash) = hashes.get(at + AHEAD).filter(|_| has_overflowed) {
                 self.packed.prefetch(*hash);
+                self.spill.iter().for_each(|spill| spill.prefetch(*hash));
                 self.filter.prefetch(*hash);
             }
             look_up(self, hashes[at], group, key)
@@ -346,7 +361,7 @@ impl RecordTable {
         );
         match found {
             Some(at) => Some(self.slot_of(at)),
-            None if self.packed.is_empty() => None,
+            None if self.packed.is_empty() && !self.has_spilled() => None,
             None => self.unpack(hash, key),
         }
     }
@@ -386,6 +401,17 @@ impl RecordTable {
     /// Whether the backend may have keys that are not in memory.
     pub fn is_partial(&self) -> bool {
         !self.filter.is_empty()
+    }
+
+    #[inline]
+    fn has_spilled(&self) -> bool {
+        self.spill.as_ref().is_some_and(|spill| !spill.is_empty())
+    }
+
+    /// A row that could not be read looks empty, so this precedes every use of the values.
+    #[inline]
+    fn check_spill(&self) -> Result<()> {
+        self.spill.as_ref().map_or(Ok(()), |spill| spill.check())
     }
 
     /// The slots of this batch.

@@ -16,6 +16,7 @@ impl RecordTable {
     /// Deletes a range of a key group's keys, of which none begins with another. It visits all entries, and ends the batch.
     pub fn delete_range(&mut self, group: u16, range: Range<Vec<u8>>) -> Result<()> {
         self.begin()?;
+        self.drain_spill()?;
         let is_deleted =
             |of: u16, key: &[u8]| of == group && (&range.start[..]..&range.end[..]).contains(&key);
         self.packed.delete(&self.hasher, is_deleted)?;

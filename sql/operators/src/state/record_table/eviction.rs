@@ -1,14 +1,14 @@
 //! Packs or drops the entries of a table that are old, empty or expired.
 
 use std::hash::BuildHasher;
-use std::ops::Range;
 
-use flott_dataflow::snapshot::{StateBackend, TableId};
+use flott_dataflow::snapshot::StateBackend;
 use flott_dataflow::state::prefetch;
 use flott_schema::Result;
 
 use super::ages::Ages;
 use super::entry::Entry;
+use super::leaving::Room;
 use super::packed::{Row, is_small};
 use super::stamps::Stamps;
 use super::{AHEAD, RecordTable, SPARED_BYTES_MIN};
@@ -18,9 +18,12 @@ use crate::state::budget::Floor;
 const STEP_PART: usize = 4;
 /// A small row stays so many times as long as a large one. It saves the same lookup for less memory.
 const SMALL_LIFE: u64 = 8;
-/// The part of the budget that is set aside for key filters, and the part to which they may grow.
-const FILTER_SHARE: usize = 8;
-const GROWN_FILTER_SHARE: usize = 3;
+/// The part of the budget that is set aside for key filters and the indexes of spill files.
+const RESERVED_SHARE: usize = 8;
+/// The part to which each of the two kinds may grow.
+const GROWN_SHARE: usize = 3;
+/// So much of an operator's indexes is outside its budget, like the buffers that the backend would need for their rows.
+const FREE_INDEX_BYTES: usize = if cfg!(test) { 256 } else { 1 << 20 };
 const HASHED_AT_ONCE: usize = 32;
 
 #[inline]
@@ -30,20 +33,23 @@ fn is_spared(entry: &Entry, spared: Option<(u64, usize)>) -> bool {
 
 impl RecordTable {
     /// Packs and evicts until the operator's tables fit what the pool allows them.
-    pub(super) fn fit(&mut self, state: &dyn StateBackend, table: TableId) -> Result<()> {
+    pub(super) fn fit(&mut self, state: &dyn StateBackend) -> Result<()> {
         loop {
             let exempt = self.allowance + self.spared.map_or(0, |(_, bytes)| bytes);
             let is_empty = self.entries.len() == 0 && self.packed.is_empty();
             let own = if is_empty { 0 } else { self.bytes().saturating_sub(exempt) };
-            let (total, filters) = (self.budget.record(own), self.budget.record_filter(self.filter.bytes()));
-            let allowed = state.hold_bytes(total + filters.max(total / (FILTER_SHARE - 1)));
+            let (total, (filters, indexes)) = (self.budget.record(own), self.record_overhead());
+            let overhead = filters + indexes.saturating_sub(FREE_INDEX_BYTES);
+            let allowed = state.hold_bytes(total + overhead.max(total / (RESERVED_SHARE - 1)));
+            self.allowed_bytes = allowed;
             // Filters cannot shrink with the allowance, and must not displace all rows then.
-            let limit = allowed - filters.clamp(allowed / FILTER_SHARE, allowed / 2);
+            let limit = allowed - overhead.clamp(allowed / RESERVED_SHARE, allowed / GROWN_SHARE * 2);
             let floor = match self.budget.new_floor() {
                 // Another table is short of memory, so this one packs too.
                 Some(floor) => self.condense().map(|_| floor)?,
                 None if is_empty || !self.budget.must_shrink(limit) => {
-                    return Ok(());
+                    let is_wasteful = self.spill.as_ref().is_some_and(|spill| spill.is_wasteful());
+                    return if is_wasteful { self.trim_spill() } else { Ok(()) };
                 }
                 None if self.condense()? => continue,
                 None => {
@@ -51,9 +57,40 @@ impl RecordTable {
                     self.budget.raise_floor(floor)
                 }
             };
-            let most = self.filter.bytes() + (allowed / GROWN_FILTER_SHARE).saturating_sub(filters);
-            self.evict(state, table, floor, allowed / FILTER_SHARE / self.budget.tables()..most)?;
+            let room = self.room();
+            self.evict(floor, room)?;
         }
+    }
+
+    /// Returns the bytes of all the operator's key filters, and of its indexes.
+    fn record_overhead(&mut self) -> (usize, usize) {
+        let index_bytes = self.spill.as_ref().map_or(0, |spill| spill.index_bytes());
+        (self.budget.record_filter(self.filter.bytes()), self.budget.record_index(index_bytes))
+    }
+
+    /// What this table may use for the rows that have left memory. It gets what the operator's other tables leave.
+    fn room(&mut self) -> Room {
+        let ((filters, indexes), allowed) = (self.record_overhead(), self.allowed_bytes);
+        let (grown, tables) = (allowed / GROWN_SHARE, self.budget.tables());
+        let other_indexes = indexes - self.spill.as_ref().map_or(0, |spill| spill.index_bytes());
+        let all_indexes = grown + FREE_INDEX_BYTES;
+        // Each table gets an equal part at least, and the others then shrink.
+        let index_bytes = all_indexes.saturating_sub(other_indexes).max(all_indexes / tables);
+        let filter_bytes =
+            allowed / RESERVED_SHARE / tables..self.filter.bytes() + grown.saturating_sub(filters);
+        Room { allowed, index_bytes, filter_bytes }
+    }
+
+    /// Gives all spilled rows to the backend, which can scan them.
+    pub(super) fn drain_spill(&mut self) -> Result<()> {
+        let room = Room { index_bytes: 0, ..self.room() };
+        self.leaving(room).map_or(Ok(()), |(leaving, ..)| leaving.finish())
+    }
+
+    /// Frees what expired rows and rows that have returned to memory leave in the spill file.
+    pub(super) fn trim_spill(&mut self) -> Result<()> {
+        let room = self.room();
+        self.leaving(room).map_or(Ok(()), |(leaving, ..)| leaving.finish())
     }
 
     fn choose_floor(&self) -> Option<Floor> {
@@ -115,11 +152,12 @@ impl RecordTable {
         self.packed.retain(&self.hasher, |row, _| Ok(!Stamps::has_passed(&self.stamps, row.stamp_ms)))
     }
 
-    /// Makes a packed row an entry again, and returns its slot.
+    /// Makes a packed or spilled row an entry again, and returns its slot.
     #[inline(never)]
     pub(super) fn unpack(&mut self, hash: u64, key: &[u8]) -> Option<u32> {
-        let row = self.packed.take(hash, key)?;
-        let (at, entry, stamp_ms) = (self.entries.len(), row.entry(), row.stamp_ms);
+        let packed = self.packed.take(hash, key).map(|row| (row.entry(), row.stamp_ms));
+        let (entry, stamp_ms) = packed.or_else(|| self.spill.as_mut()?.take(hash, key))?;
+        let at = self.entries.len();
         if entry.is_dirty {
             self.list_dirty(at as u32);
         }
@@ -139,52 +177,34 @@ impl RecordTable {
     }
 
     /// Evicts the keys last touched before `floor`.
-    fn evict(
-        &mut self,
-        state: &dyn StateBackend,
-        table: TableId,
-        floor: Floor,
-        filter_bytes: Range<usize>,
-    ) -> Result<()> {
-        let RecordTable { entries, packed, stamps, writer, filter, hasher, .. } = self;
-        let mut store = |entry: &mut Entry, stamp_ms| {
-            if Stamps::has_passed(stamps, stamp_ms) {
-                return Ok(());
-            }
-            let hash = hasher.hash_one(entry.key());
-            filter.prefetch(hash);
-            let piece = writer.write(entry, stamp_ms);
-            if entry.stored > 0 {
-                filter.add(hash, entry.key(), &filter_bytes);
-            }
-            piece.map_or(Ok(()), |piece| state.write(table, piece))
-        };
-        let has_packed = packed.parts().any(|(touched, _)| touched < floor.small);
-        if has_packed {
-            packed.retain(hasher, |row, touched| match touched < floor.small {
-                true => store(&mut row.entry(), row.stamp_ms).map(|()| false),
-                false => Ok(true),
-            })?;
-        }
+    fn evict(&mut self, floor: Floor, room: Room) -> Result<()> {
         let (spared, mut has_entries) = (self.spared, false);
         let stays = |entry: &Entry| {
             entry.touched >= floor.large
                 || entry.touched >= floor.small && is_small(entry)
                 || is_spared(entry, spared)
         };
+        let Some((mut leaving, entries, packed)) = self.leaving(room) else { return Ok(()) };
+        if packed.parts().any(|(touched, _)| touched < floor.small) {
+            packed.retain(leaving.hasher(), |row, touched| match touched < floor.small {
+                true => leaving.evict(&mut row.entry(), row.stamp_ms).map(|()| false),
+                false => Ok(true),
+            })?;
+        }
         for at in 0..entries.len() {
             entries.get(at + AHEAD).filter(|later| !stays(later)).inspect(|later| later.warm(8));
             if !stays(&entries[at]) {
                 has_entries = true;
-                store(&mut entries[at], stamps.as_ref().map(|stamps| stamps.written[at]))?;
+                leaving.evict(&mut entries[at], leaving.stamp(at))?;
                 // Freeing writes to the value, which is in the cache now.
                 entries[at].discard();
             }
         }
+        leaving.finish()?;
         if has_entries {
             self.retain(|_| true);
         }
-        if has_entries || has_packed { state.write(table, self.writer.take()) } else { Ok(()) }
+        Ok(())
     }
 
     /// Drops discarded and expired entries too. The backend's rows of the latter have expired no later.

@@ -10,6 +10,7 @@ use super::{RecordTable, Slot, VALUE_BYTES_MAX, too_large};
 impl RecordTable {
     /// Completes the values of all slots from the backend.
     pub fn fetch(&mut self) -> Result<()> {
+        self.check_spill()?;
         if self.filter.is_empty() {
             return Ok(());
         }

@@ -42,6 +42,7 @@ impl RecordTable {
     /// Begins a listing of a table that is no log, and ends the batch.
     pub fn list(&mut self, key_groups: KeyGroupRange) -> Result<Listing> {
         self.begin()?;
+        self.drain_spill()?;
         let scan = self.is_partial().then(|| (ScanRange::all(key_groups), None));
         let mut listing = Listing { scan, ..Listing::default() };
         let entries = (0..self.entries.len()).map(|at| &self.entries[at]);

@@ -12,6 +12,7 @@ impl RecordTable {
     /// Copies the dirty rows into the current snapshot.
     pub fn freeze(&mut self) -> Result<()> {
         let Some((state, table)) = self.backend.clone() else { return Ok(()) };
+        self.check_spill()?;
         self.close()?;
         // The batch's slots stay valid, but compaction goes on in an idle job.
         self.read_clock();
@@ -44,6 +45,12 @@ impl RecordTable {
             write(&mut self.writer, &mut self.entries[at], stamp_ms);
         }
         self.packed.clean(wants_all, |entry, stamp_ms| write(&mut self.writer, entry, stamp_ms));
+        if let Some(spill) = &mut self.spill {
+            spill.clean(0, &mut |entry, stamp_ms| {
+                write(&mut self.writer, entry, stamp_ms);
+                Ok(())
+            })?;
+        }
         sink.rows(self.writer.take());
         sink.done();
         if let Some(stamps) = &self.stamps {

@@ -9,7 +9,7 @@ use flott_dataflow::snapshot::Snapshots;
 use super::*;
 use crate::row::token::put_int;
 
-fn open(
+pub(super) fn open(
     state: &Rc<MemoryState>,
     now_ms: i64,
     ttl_ms: Option<i64>,
@@ -23,7 +23,7 @@ fn open(
     (ctx, table)
 }
 
-fn slot_of(table: &mut RecordTable, number: u64) -> u32 {
+pub(super) fn slot_of(table: &mut RecordTable, number: u64) -> u32 {
     let mut key = Vec::new();
     put_int(number as i64, &mut key);
     // Keys of each form of an entry.
@@ -41,6 +41,7 @@ fn follow_a_map(kind: MemoryKind, lifetimes: &[Option<i64>], mut seed: u64) {
     let (mut model, mut was_stamped) = (BTreeMap::<u64, (Vec<u8>, i64)>::new(), false);
     for ttl_ms in lifetimes.iter().copied() {
         let (ctx, mut table) = open(&state, now_ms, ttl_ms, false);
+        table.has_checkpoints = random(2) == 0;
         model.values_mut().filter(|_| !was_stamped).for_each(|row| row.1 = now_ms);
         for batch in 1..=120 {
             now_ms += random(4) as i64;
@@ -65,7 +66,8 @@ fn follow_a_map(kind: MemoryKind, lifetimes: &[Option<i64>], mut seed: u64) {
                     model.insert(key, (value, now_ms));
                 }
             }
-            if random(10) == 0 {
+            // It empties the spill file.
+            if random(if batch > 60 { 10 } else { 60 }) == 0 {
                 let group = random(128);
                 table.delete_range(group as u16, Vec::new()..vec![u8::MAX]).unwrap();
                 model.retain(|key, _| key % 128 != group);
@@ -149,7 +151,7 @@ fn logs_keep_each_part_once_through_packing_eviction_and_restores() {
 }
 
 /// Writes a value of so many bytes under a short key, in a batch of its own.
-fn put(table: &mut RecordTable, number: u64, bytes: usize) {
+pub(super) fn put(table: &mut RecordTable, number: u64, bytes: usize) {
     table.begin().unwrap();
     let slot = slot_of(table, 4 * number);
     table.cleared(slot).resize(bytes, 1);
@@ -164,7 +166,7 @@ fn small_rows_take_half_of_an_entry_before_any_is_evicted() {
         put(&mut table, *number, 8);
         table.begin().unwrap();
         assert!(table.bytes() <= budget_bytes);
-        !table.is_partial()
+        !table.has_spilled()
     });
     let rows = rows.count();
     assert!(rows * 40 > budget_bytes, "{rows}");
@@ -176,8 +178,9 @@ fn small_rows_outlast_large_ones_but_not_for_ever() {
     for (later, is_kept) in [(200, true), (2000, false)] {
         let (_, mut table) = open(&MemoryState::new(kind, 0, 1, 128), 0, None, false);
         (0..later).for_each(|number| put(&mut table, number, if number == 0 { 8 } else { 1000 }));
+        assert_eq!(table.has_spilled(), !is_kept);
         let slots = [0, 4].map(|key| slot_of(&mut table, key));
-        assert_eq!(slots.map(|slot| !table.get(slot).2.is_empty()), [is_kept, false]);
+        assert_eq!(slots.map(|slot| table.get(slot).2.len()), [8, 0]);
         table.fetch().unwrap();
         assert_eq!(slots.map(|slot| table.get(slot).2.len()), [8, 1000]);
     }
@@ -193,11 +196,12 @@ fn a_hot_large_value_stays_and_does_not_evict_all_others() {
         put(&mut table, number, 8);
         let hot = slot_of(&mut table, 0);
         assert_eq!(table.get(hot).2.len(), 100_000);
-        assert!(!table.is_partial() || table.bytes() > 1 << 18);
+        assert!(!table.has_spilled() || table.bytes() > 1 << 18);
     }
+    assert!(table.has_spilled());
     let slots = Vec::from_iter((1..30_000).map(|number| slot_of(&mut table, 4 * number)));
     table.fetch().unwrap();
-    assert!(table.is_partial() && slots.iter().all(|slot| table.get(*slot).2 == [1; 8]));
+    assert!(slots.iter().all(|slot| table.get(*slot).2 == [1; 8]));
 }
 
 #[test]

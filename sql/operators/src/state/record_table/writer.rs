@@ -98,6 +98,10 @@ impl Writer {
         self.piece.is_full().then(|| self.take())
     }
 
+    pub fn has_rows(&self) -> bool {
+        self.piece.rows > 0
+    }
+
     pub fn take(&mut self) -> Box<Piece> {
         self.sequence += 1;
         Box::new(std::mem::take(&mut self.piece))
