@@ -241,7 +241,6 @@ impl Stateful for Processing {
         if self.answers.is_some() {
             return Err(Error::internal("a stage is in the middle of a batch at a snapshot"));
         }
-        self.keyed.iter_mut().flat_map(|keyed| &mut keyed.timers).for_each(TimeLog::hold);
         self.step(Request::Snapshot, None)?;
         while self.go_on(None)? {}
         let Some(Keyed { values, timers, clock }) = &mut self.keyed else { return Ok(()) };

@@ -140,6 +140,19 @@ impl<const BYTES: usize> SmallBlocks<BYTES> {
         read.map_err(|error| disk.error("read", &error))
     }
 
+    /// Writes a part of a block.
+    pub fn write_at(&self, position: u64, bytes: &[u8]) -> Result<()> {
+        let disk = &mut *self.0.0.borrow_mut();
+        let written = disk.file().and_then(|file| file.write_all_at(bytes, position));
+        written.map_err(|error| disk.error("write", &error))
+    }
+
+    /// Of the blocks that are in use.
+    pub fn bytes(&self) -> usize {
+        let disk = self.0.0.borrow();
+        (disk.count as usize - disk.free.len()) * BYTES
+    }
+
     /// The error for bytes that are not what was written.
     pub fn damaged(&self) -> Error {
         self.0.0.borrow().error("read", &io::Error::other("its checksum is wrong"))

@@ -229,7 +229,6 @@ impl ByTime {
     }
 
     pub fn freeze(&mut self) -> Result<()> {
-        self.log.hold();
         self.spill()?;
         self.log.freeze()?;
         self.saved.save(&self.arrived)

@@ -3,6 +3,16 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+/// A spill file may be so many times as large as its operator's memory, within these bounds.
+const FILE_TIMES: usize = if cfg!(test) { 1 } else { 32 };
+const FILE_BYTES_MIN: usize = if cfg!(test) { 16 << 10 } else { 256 << 20 };
+pub(super) const FILE_BYTES_MAX: usize = 3 << 30;
+
+/// The limit of each spill file of an operator with so much memory.
+pub(super) fn spill_file_bytes(memory_bytes: usize) -> usize {
+    memory_bytes.saturating_mul(FILE_TIMES).clamp(FILE_BYTES_MIN, FILE_BYTES_MAX)
+}
+
 /// Rows that were last touched before these times are evicted.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Floor {

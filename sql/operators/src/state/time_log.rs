@@ -1,23 +1,24 @@
 //! Bytes that are appended under a time and read when it comes: timers, window slices, buffered rows.
 //!
 //! The items of one time and key group form a chunk. Chunks stay in memory until a barrier comes or memory is full.
-//! Then a large chunk becomes a row of the backend, and small ones share a row, a *bundle*.
+//! Then a large chunk becomes a row of a [`Store`], and small ones share a row, a *bundle*.
 
 mod bundle;
+mod store;
 #[cfg(test)]
 mod tests;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::{Bound, ControlFlow, RangeInclusive};
+use std::ops::{Bound, RangeInclusive};
 
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::state::OrderedRows;
 use flott_schema::Result;
 
-use super::stored::{Maxima, open_ordered};
+use super::stored::Maxima;
 use crate::row::token::{put_int, take_int};
 pub use bundle::{bundles_of, unbundle};
+use store::Store;
 
 const CHUNK_BYTES: usize = 16 << 10;
 /// The chunks in memory take a share of the operator's budget, within these bounds.
@@ -27,7 +28,7 @@ const MEMORY_SHARE: usize = 16;
 const BUNDLES_IN_MEMORY: usize = 4;
 /// Fewer chunks save little, and would be written again when the first is read.
 const BUNDLED_MIN: usize = 4;
-/// Each page seeks in every file of the backend. A row takes at least two bytes, so a page fits one batch.
+/// A page may seek in every file of the backend. A row takes at least two bytes, so a page fits one batch.
 const PAGE_BYTES: usize = 1 << 20;
 /// Memory of a chunk besides its contents.
 const OVERHEAD_BYTES: usize = 64;
@@ -39,8 +40,8 @@ type Chunk = (Position, Vec<u8>);
 const OPEN: i64 = i64::MAX;
 
 pub struct TimeLog {
-    chunks: OrderedRows,
-    bundles: OrderedRows,
+    chunks: Store,
+    bundles: Store,
     lanes: Vec<Lane>,
     /// The earliest time of each key group.
     first: Vec<Option<i64>>,
@@ -81,27 +82,6 @@ fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
     one.into_iter().chain(other).min()
 }
 
-/// About `bytes` of the rows at some positions, and the position that follows them.
-fn page(
-    rows: &OrderedRows,
-    group: u16,
-    (from, until): (Position, i64),
-    bytes: usize,
-) -> Result<(VecDeque<Chunk>, Option<Position>)> {
-    let (mut page, mut left, mut next) = (VecDeque::new(), bytes, None);
-    rows.scan(group, &[], &key_of(from, group), |key, chunk| {
-        let position = position_of(key);
-        if left == 0 || position.0 > until {
-            next = Some(position);
-            return Ok(ControlFlow::Break(()));
-        }
-        left = left.saturating_sub(chunk.len() + OVERHEAD_BYTES);
-        page.push_back((position, chunk.to_vec()));
-        Ok(ControlFlow::Continue(()))
-    })?;
-    Ok((page, next))
-}
-
 impl TimeLog {
     /// For a log whose chunks are large.
     pub fn open(ctx: &OperatorContext, name: &str) -> Result<Self> {
@@ -115,14 +95,14 @@ impl TimeLog {
 
     pub(super) fn open_as(ctx: &OperatorContext, name: &str, bundles: bool) -> Result<Self> {
         let (groups, mut sequence) = (ctx.task.key_groups(), [0]);
-        let chunks = open_ordered(ctx, name)?;
+        let chunks = Store::open(ctx, Some(name))?;
         let share =
             ctx.state.as_ref().filter(|_| bundles).map_or(0, |state| state.budget_bytes() / MEMORY_SHARE);
         let memory_bytes_max = share.clamp(*MEMORY_BYTES.start(), *MEMORY_BYTES.end());
         let lane_bytes = memory_bytes_max / (groups.end - groups.start).max(1) as usize;
         let mut log = TimeLog {
             chunks,
-            bundles: if bundles { open_ordered(ctx, &bundles_of(name))? } else { OrderedRows::default() },
+            bundles: Store::open(ctx, bundles.then(|| bundles_of(name)).as_deref())?,
             lanes: vec![Lane::default(); groups.end as usize],
             first: vec![None; groups.end as usize],
             memory_bytes: 0,
@@ -133,9 +113,11 @@ impl TimeLog {
             sequence: sequence[0],
         };
         for group in groups.start as u16..groups.end as u16 {
-            let first = |rows| page(rows, group, ((i64::MIN, i64::MIN), i64::MAX), 0).map(|(_, first)| first);
+            let first = |rows: &mut Store| {
+                rows.page(group, ((i64::MIN, i64::MIN), i64::MAX), 0).map(|(_, first)| first)
+            };
             let lane = &mut log.lanes[usize::from(group)];
-            (lane.stored, lane.bundled) = (first(&log.chunks)?, first(&log.bundles)?);
+            (lane.stored, lane.bundled) = (first(&mut log.chunks)?, first(&mut log.bundles)?);
             log.find_first(group);
         }
         Ok(log)
@@ -178,7 +160,7 @@ impl TimeLog {
     fn store(&mut self, group: u16, (position, chunk): Chunk) -> Result<()> {
         let stored = &mut self.lanes[usize::from(group)].stored;
         *stored = earlier(*stored, Some(position));
-        self.chunks.set(group, &key_of(position, group), Some(chunk))
+        self.chunks.insert(group, (position, chunk))
     }
 
     /// Stores and removes chunks that follow each other.
@@ -190,7 +172,7 @@ impl TimeLog {
         let (position, bundled) =
             ((chunks[0].0.0, self.sequence), &mut self.lanes[usize::from(group)].bundled);
         *bundled = earlier(*bundled, Some(position));
-        self.bundles.set(group, &key_of(position, group), Some(bundle::bundle(position, chunks.drain(..))))
+        self.bundles.insert(group, (position, bundle::bundle(position, chunks.drain(..))))
     }
 
     /// Stores all chunks that are in memory.
@@ -224,14 +206,14 @@ impl TimeLog {
     /// Moves the chunks of a key group's first bundle to memory.
     fn load_bundle(&mut self, group: u16, from: Position) -> Result<()> {
         let (found, lane) =
-            (page(&self.bundles, group, (from, from.0), 1)?, &mut self.lanes[usize::from(group)]);
+            (self.bundles.page(group, (from, from.0), 1)?, &mut self.lanes[usize::from(group)]);
         lane.bundled = found.1;
         for (position, bundle) in found.0 {
             for (position, chunk) in unbundle(position, &bundle) {
                 self.memory_bytes += chunk.len() + OVERHEAD_BYTES;
                 lane.memory.insert(position, chunk.to_vec());
             }
-            self.bundles.set(group, &key_of(position, group), None)?;
+            self.bundles.remove(group, position)?;
         }
         Ok(())
     }
@@ -291,13 +273,13 @@ impl TimeLog {
                 goes_on &= visit(&chunk)?;
                 (after, bytes) = (position, bytes + chunk.len() + OVERHEAD_BYTES);
                 if Some(time) <= remove {
-                    self.chunks.set(group, &key_of(position, group), None)?;
+                    self.chunks.remove(group, position)?;
                 } else {
                     stored.kept = stored.kept.or(Some(position));
                 }
             } else if let Some(from) = stored.unread {
                 (stored.page, stored.unread) =
-                    page(&self.chunks, group, (from, until), self.page_bytes - bytes)?;
+                    self.chunks.page(group, (from, until), self.page_bytes - bytes)?;
             }
         }
         self.lanes[usize::from(group)].stored = stored.first();
@@ -316,11 +298,11 @@ impl TimeLog {
             let mut next = lane.stored;
             while let Some(from) = next {
                 let chunks;
-                (chunks, next) = page(&self.chunks, group, (from, i64::MAX), self.page_bytes)?;
+                (chunks, next) = self.chunks.page(group, (from, i64::MAX), self.page_bytes)?;
                 for (position, chunk) in chunks {
                     let mut new = Vec::new();
                     convert(&chunk, &mut new);
-                    self.chunks.set(group, &key_of(position, group), Some(new))?;
+                    self.chunks.insert(group, (position, new))?;
                 }
             }
         }
@@ -343,17 +325,10 @@ impl TimeLog {
         Ok(items.len() - before)
     }
 
-    /// To be called before pushing during a snapshot; see [`OrderedRows::hold`].
-    pub fn hold(&mut self) {
-        self.chunks.hold();
-        self.bundles.hold();
-    }
-
     pub fn freeze(&mut self) -> Result<()> {
-        self.hold();
         self.seal()?;
-        self.chunks.freeze();
-        self.bundles.freeze();
+        self.chunks.freeze()?;
+        self.bundles.freeze()?;
         self.saved.save(&[self.sequence])
     }
 }

@@ -194,7 +194,6 @@ impl DistinctValues {
     }
 
     pub fn freeze(&mut self) -> Result<()> {
-        self.deltas.hold();
         self.spill()?;
         self.deltas.freeze()?;
         self.seen.freeze()?;

@@ -342,7 +342,6 @@ impl Stateful for Slicing {
     }
 
     fn freeze(&mut self) -> Result<()> {
-        self.slices.hold();
         self.distinct.iter_mut().try_for_each(DistinctValues::freeze)?;
         self.spill()?;
         self.slices.freeze()?;

@@ -168,7 +168,6 @@ impl Waiting {
     }
 
     pub fn freeze(&mut self) -> Result<()> {
-        self.log.hold();
         self.spill(0..self.heaps.len())?;
         self.lease.hold(0);
         self.log.freeze()?;

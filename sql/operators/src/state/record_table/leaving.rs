@@ -11,14 +11,12 @@ use super::RecordTable;
 use super::chunks::Chunks;
 use super::entry::Entry;
 use super::packed::Packed;
-use super::spill::{FILE_BYTES_MAX, Limits, Spill};
+use super::spill::{Limits, Spill};
 use super::stamps::Stamps;
 use super::writer::Writer;
+use crate::state::budget::spill_file_bytes;
 use crate::state::key_filter::KeyFilter;
 
-/// A spill file may be so many times as large as its operator's memory, within these bounds.
-const FILE_TIMES: usize = if cfg!(test) { 1 } else { 32 };
-const FILE_BYTES: RangeInclusive<usize> = if cfg!(test) { 16 << 10 } else { 256 << 20 }..=FILE_BYTES_MAX;
 /// A barrier waits for the dirty rows of the file. With checkpoints, they are as large as that memory, within these bounds.
 const DIRTY_BYTES: RangeInclusive<usize> = if cfg!(test) { 0..=4 << 10 } else { 1 << 20..=16 << 20 };
 
@@ -76,15 +74,14 @@ impl RecordTable {
     pub(super) fn leaving(&mut self, room: Room) -> Option<(Leaving<'_>, &mut Chunks<Entry>, &mut Packed)> {
         let RecordTable { entries, packed, spill, stamps, writer, filter, hasher, backend, .. } = self;
         let (Room { allowed, index_bytes, filter_bytes }, (state, table)) = (room, backend.as_ref()?);
-        let within =
-            |bytes: usize, bounds: RangeInclusive<usize>| bytes.clamp(*bounds.start(), *bounds.end());
         let leaving = Leaving {
             spill: spill.as_mut()?,
-            limits: Limits {
-                index_bytes,
-                file_bytes: within(allowed.saturating_mul(FILE_TIMES), FILE_BYTES),
+            limits: Limits { index_bytes, file_bytes: spill_file_bytes(allowed) },
+            dirty_bytes_max: if self.has_checkpoints {
+                allowed.clamp(*DIRTY_BYTES.start(), *DIRTY_BYTES.end())
+            } else {
+                usize::MAX
             },
-            dirty_bytes_max: if self.has_checkpoints { within(allowed, DIRTY_BYTES) } else { usize::MAX },
             backend: Backend { state: &**state, table: *table, writer, filter, filter_bytes, hasher, stamps },
         };
         Some((leaving, entries, packed))

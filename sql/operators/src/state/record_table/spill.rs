@@ -18,6 +18,7 @@ use hashbrown::DefaultHashBuilder;
 
 use super::entry::Entry;
 use crate::batch::spill::{SmallBlock, SmallBlocks};
+use crate::state::budget::FILE_BYTES_MAX;
 use index::Index;
 use row::{ALIGNMENT, Row};
 
@@ -29,8 +30,7 @@ const LOG_BYTES_MAX: usize = ROW_BYTES_MAX / 8;
 /// A place is the position of a row, and then so many bits that tell how much to read.
 const SIZE_BITS: u32 = 3;
 const READ_BYTES_MIN: usize = ROW_BYTES_MAX >> ((1 << SIZE_BITS) - 1);
-/// Places reach 4 GiB.
-pub const FILE_BYTES_MAX: usize = 3 << 30;
+const _: () = assert!(FILE_BYTES_MAX < ALIGNMENT << (u32::BITS - SIZE_BITS));
 /// The file may be so many times as large as its rows, plus some segments.
 const AMPLIFICATION_MAX: usize = 3;
 const SLACK_BYTES: usize = 4 * SEGMENT_BYTES;

@@ -9,13 +9,17 @@ use flott_dataflow::snapshot::Snapshots;
 use super::*;
 use crate::testing::{BACKENDS, Random};
 
-fn open(state: &Rc<MemoryState>) -> TimeLog {
+pub(super) fn open(state: &Rc<MemoryState>) -> TimeLog {
+    open_with(Snapshots::new(state.clone(), false))
+}
+
+fn open_with(snapshots: Snapshots) -> TimeLog {
     let mut task = TaskContext::new("test", "tested", 0, 1, 128, Settings::default());
-    task.snapshots = Snapshots::new(state.clone(), false);
+    task.snapshots = snapshots;
     TimeLog::bundling(&OperatorContext::new(Rc::new(task), "tested", "tested"), "log").unwrap()
 }
 
-fn snapshot(log: &mut TimeLog, state: &MemoryState, checkpoint: u64) -> MemorySnapshot {
+pub(super) fn snapshot(log: &mut TimeLog, state: &MemoryState, checkpoint: u64) -> MemorySnapshot {
     state.begin(checkpoint);
     log.freeze().unwrap();
     state.snapshot(checkpoint).unwrap()
@@ -38,7 +42,8 @@ fn items_come_in_the_order_of_their_times_and_then_of_their_arrival() {
             (MemoryState::new(kind, 0, 1, 128), BTreeMap::<(u16, i64), Vec<u8>>::new());
         let sizes = (1 + random.below(900), 500 + random.below(9000), [0, 400, 2000][random.below(3)]);
         let open = |state: &Rc<MemoryState>| {
-            let mut log = open(state);
+            let snapshots = Snapshots::new(state.clone(), false);
+            let mut log = open_with(if seed % 2 == 0 { snapshots } else { snapshots.on_demand() });
             (log.page_bytes, log.memory_bytes_max, log.bundle_bytes_max) = sizes;
             log
         };
@@ -139,7 +144,7 @@ fn pages_start_after_removed_chunks() {
     (1..=3).for_each(|byte| log.push(0, 5, |to| to.extend([byte; CHUNK_BYTES])).unwrap());
     assert_eq!(log.take(0, 9).unwrap().pop(), Some(1));
     // Stands for a tombstone, which the next page must not visit.
-    log.chunks.set(0, &key_of((5, 0), 0), Some(vec![0])).unwrap();
+    log.chunks.insert(0, ((5, 0), vec![0])).unwrap();
     assert_eq!(log.take(0, 9).unwrap().pop(), Some(2));
 }
 
