@@ -183,6 +183,12 @@ pub trait StateBackend {
         None
     }
 
+    /// Where it keeps the rows that do not fit in memory. Tables put their spill files on that disk too.
+    #[doc(hidden)]
+    fn working_directory(&self) -> Option<std::path::PathBuf> {
+        None
+    }
+
     /// Looks up rows; `found` gets the index and value of each key that has one. Keys need not be sorted.
     fn fetch(
         &self,

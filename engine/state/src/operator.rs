@@ -2,6 +2,7 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -421,6 +422,10 @@ impl StateBackend for OperatorState {
 
     fn memory_pool(&self) -> Option<Arc<MemoryPool>> {
         Some(self.shared.memory.pool.clone())
+    }
+
+    fn working_directory(&self) -> Option<PathBuf> {
+        Some(self.shared.service.options.directory.clone())
     }
 
     fn fetch(

@@ -331,8 +331,10 @@ fn state_spills_without_checkpoints_and_is_swept_after_a_kill() {
         path.extension().is_some_and(|end| end == "sst") || entries(path).iter().any(|path| has_sst(path))
     }
     let folder = tempfile::tempdir().unwrap();
+    // Rows of this size go straight to RocksDB, whose files have names.
     let script = Way { more: ROCKSDB.more, ..STREAMING }.settings()
-        + "CREATE TABLE t (s STRING) WITH ('connector' = 'datagen', 'number-of-rows' = '1000000', 'rows-per-second' = '2000');
+        + "CREATE TABLE t (s STRING) WITH ('connector' = 'datagen', 'number-of-rows' = '100000', 'rows-per-second' = '100',
+             'fields.s.length' = '20000');
            SELECT s, COUNT(*) FROM t GROUP BY s";
     let mut process = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
         .args(["-e", &script])

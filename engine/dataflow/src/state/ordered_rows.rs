@@ -167,7 +167,7 @@ impl OrderedRows {
         }
     }
 
-    /// Buffers all writes until [`Self::freeze`]. Needed to write during a snapshot, which spilled rows would miss.
+    /// Buffers all writes until [`Self::freeze`].
     pub fn hold(&mut self) {
         self.is_held = true;
     }

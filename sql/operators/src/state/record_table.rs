@@ -38,7 +38,7 @@ use flott_schema::{Error, Result};
 use super::budget::Budget;
 use super::hash_index::HashIndex;
 use super::key_filter::KeyFilter;
-use super::stored::{Maxima, spec, split_group};
+use super::stored::{Maxima, spec, spill_directory, split_group};
 use crate::row::short::same;
 use chunks::Chunks;
 use entry::Entry;
@@ -154,8 +154,7 @@ impl RecordTable {
             // Only now does the latest row of every key end with a time.
             budget.ttl_ms.inspect(|ttl_ms| state.rows_expire(id, *ttl_ms));
             table.filter.restored = state.is_restored().then_some(table.writer.ceiling);
-            table.spill =
-                Some(Box::new(Spill::new(ctx.task.settings.scratch.clone(), &table.hasher, is_log)));
+            table.spill = Some(Box::new(Spill::new(spill_directory(ctx), &table.hasher, is_log)));
             table.has_checkpoints = ctx.task.snapshots.last_commit_waits();
         } else {
             state.load(id, &mut |key, value| {
@@ -398,7 +397,7 @@ impl RecordTable {
         self.stamps.iter_mut().for_each(|stamps| stamps.written.push(stamp_ms.unwrap_or(NEVER)));
     }
 
-    /// Whether the backend may have keys that are not in memory.
+    /// Whether the backend may have keys that are neither in memory nor spilled.
     pub fn is_partial(&self) -> bool {
         !self.filter.is_empty()
     }

@@ -1,5 +1,6 @@
 //! Small building blocks on the state backend.
 
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use flott_dataflow::codec::{decode_value, encode_value};
@@ -18,6 +19,12 @@ pub fn split_group(stored: &[u8]) -> Result<(&[u8], u16)> {
         .split_last_chunk()
         .ok_or_else(|| Error::bad_input("a key in the snapshot has no key group"))?;
     Ok((key, u16::from_be_bytes(*group)))
+}
+
+/// Where a table's spill file goes.
+pub fn spill_directory(ctx: &OperatorContext) -> PathBuf {
+    let of_backend = ctx.state.as_ref().and_then(|state| state.working_directory());
+    of_backend.unwrap_or_else(|| ctx.task.settings.scratch.clone())
 }
 
 pub fn open_ordered(ctx: &OperatorContext, name: &str) -> Result<OrderedRows> {

@@ -13,7 +13,7 @@ use crate::state::stored::split_group;
 const ROWS_AT_ONCE: usize = if cfg!(test) { 5 } else { 4096 };
 
 impl RecordTable {
-    /// Deletes a range of a key group's keys, of which none begins with another. It visits all entries, and ends the batch.
+    /// Deletes a range of a key group's keys, of which none begins with another. It visits all entries, empties the spill file, and ends the batch.
     pub fn delete_range(&mut self, group: u16, range: Range<Vec<u8>>) -> Result<()> {
         self.begin()?;
         self.drain_spill()?;

@@ -87,7 +87,7 @@ impl RecordTable {
         self.leaving(room).map_or(Ok(()), |(leaving, ..)| leaving.finish())
     }
 
-    /// Frees what expired rows and rows that have returned to memory leave in the spill file.
+    /// Makes the space of expired rows, and of those that have returned to memory, usable again in the spill file.
     pub(super) fn trim_spill(&mut self) -> Result<()> {
         let room = self.room();
         self.leaving(room).map_or(Ok(()), |(leaving, ..)| leaving.finish())

@@ -34,6 +34,8 @@ const _: () = assert!(FILE_BYTES_MAX < ALIGNMENT << (u32::BITS - SIZE_BITS));
 /// The file may be so many times as large as its rows, plus some segments.
 const AMPLIFICATION_MAX: usize = 3;
 const SLACK_BYTES: usize = 4 * SEGMENT_BYTES;
+/// So many segments may be appended again for each new one.
+const MOVED_MAX: usize = 4;
 const FIRST_INDEX_BYTES: usize = if cfg!(test) { 1 << 10 } else { 16 << 10 };
 /// The buckets of so many rows are prefetched together.
 const ROWS_AT_ONCE: usize = 16;
@@ -241,10 +243,16 @@ impl Spill {
         Ok(())
     }
 
-    /// Keeps the file within its limits.
+    /// Keeps the file within its limits. Cold rows may precede all garbage, so they move a few segments at a time.
     fn trim(&mut self, limits: Limits, store: Store) -> Result<()> {
-        while self.file_bytes() > limits.file_bytes.min(AMPLIFICATION_MAX * self.row_bytes) + SLACK_BYTES {
-            self.remove_oldest(2 * self.row_bytes < limits.file_bytes, store)?;
+        for _ in 0..MOVED_MAX {
+            let wanted = (limits.file_bytes / 4 * 3).min(AMPLIFICATION_MAX * self.row_bytes);
+            if self.file_bytes() > wanted + SLACK_BYTES && 2 * self.row_bytes < limits.file_bytes {
+                self.remove_oldest(true, store)?;
+            }
+        }
+        while self.file_bytes() > limits.file_bytes + SLACK_BYTES {
+            self.remove_oldest(false, store)?;
         }
         Ok(())
     }
@@ -258,10 +266,12 @@ impl Spill {
             self.remove_oldest(false, store)?;
         }
         let bytes = self.index.bytes();
-        if bytes > limits.index_bytes + limits.index_bytes / 2 {
+        if self.is_empty() {
+            self.resize(0, store)?;
+        } else if bytes > limits.index_bytes + limits.index_bytes / 2 {
             self.resize(limits.index_bytes, store)?;
         } else if bytes > FIRST_INDEX_BYTES && self.index.rows() < Index::capacity(bytes) / 16 {
-            self.resize(if self.is_empty() { 0 } else { bytes / 4 }, store)?;
+            self.resize(bytes / 4, store)?;
         }
         self.trim(limits, store)
     }

@@ -11,21 +11,28 @@ use std::rc::Rc;
 use hashbrown::DefaultHashBuilder;
 
 use flott_dataflow::context::OperatorContext;
+use flott_dataflow::memory::Lease;
 use flott_dataflow::state::OrderedRows;
 use flott_schema::Result;
 
 use super::{Chunk, OVERHEAD_BYTES, Position, earlier, key_of, position_of};
 use crate::batch::spill::{SmallBlock, SmallBlocks};
 use crate::state::budget::spill_file_bytes;
-use crate::state::stored::open_ordered;
+use crate::state::stored::{open_ordered, spill_directory};
 
 /// Chunks share blocks of the file. A larger one stays in the backend.
 const BLOCK_BYTES: usize = if cfg!(test) { 17 << 10 } else { 128 << 10 };
 /// A read costs more than the memory of a chunk up to this size.
 const SMALL_BYTES: usize = if cfg!(test) { 4 } else { 64 };
-/// Local chunks take a share of the operator's budget, within these bounds. Half is for the contents of large ones.
-const MEMORY_SHARE: usize = 8;
-const MEMORY_BYTES: RangeInclusive<usize> = if cfg!(test) { 8 << 10..=1 << 20 } else { 2 << 20..=16 << 20 };
+/// Larger chunks stay in memory up to this share of the operator's budget, within these bounds.
+const CONTENTS_SHARE: usize = 8;
+const CONTENTS_BYTES: RangeInclusive<usize> =
+    if cfg!(test) { 2 << 10..=128 << 10 } else { 256 << 10..=8 << 20 };
+/// What a local chunk takes besides its contents.
+const LOCAL_BYTES: usize = 96;
+/// Local chunks may take so much whatever the pool allows. They report to it in steps.
+const FREE_BYTES: usize = if cfg!(test) { 4 << 10 } else { 2 << 20 };
+const STEP_BYTES: usize = FREE_BYTES / 16;
 /// One seek makes at least so much local.
 const READAHEAD_BYTES: usize = if cfg!(test) { 256 } else { 64 << 10 };
 const FIRST: Position = (i64::MIN, i64::MIN);
@@ -62,7 +69,12 @@ struct Room {
     last: Option<(Rc<SmallBlock<BLOCK_BYTES>>, usize)>,
     hasher: DefaultHashBuilder,
     memory_bytes: usize,
+    contents_bytes_max: usize,
+    /// The last report to the pool, and its answer.
+    reported_bytes: usize,
     memory_bytes_max: usize,
+    lease: Option<Lease>,
+    ctx: OperatorContext,
     file_bytes_max: usize,
 }
 
@@ -71,14 +83,26 @@ impl Room {
         self.memory_bytes < self.memory_bytes_max && self.disk.bytes() < self.file_bytes_max
     }
 
+    fn report(&mut self) {
+        if self.memory_bytes.abs_diff(self.reported_bytes) < STEP_BYTES {
+            return;
+        }
+        self.reported_bytes = self.memory_bytes;
+        let leased = (self.memory_bytes + 2 * STEP_BYTES).saturating_sub(FREE_BYTES);
+        self.lease = (leased > 0).then(|| self.lease.take().unwrap_or_else(|| self.ctx.lease()));
+        self.memory_bytes_max =
+            FREE_BYTES.saturating_add(self.lease.as_ref().map_or(0, |lease| lease.hold(leased)));
+    }
+
     /// `None` if there is no room.
     fn put(&mut self, chunk: &[u8]) -> Result<Option<Contents>> {
         if !self.is_free() || chunk.len() > BLOCK_BYTES {
             return Ok(None);
         }
-        self.memory_bytes += OVERHEAD_BYTES;
-        if chunk.len() <= SMALL_BYTES || self.memory_bytes + chunk.len() <= self.memory_bytes_max / 2 {
-            self.memory_bytes += chunk.len();
+        let stays = chunk.len() <= SMALL_BYTES || self.memory_bytes + chunk.len() <= self.contents_bytes_max;
+        self.memory_bytes += LOCAL_BYTES + if stays { chunk.len() } else { 0 };
+        self.report();
+        if stays {
             return Ok(Some(Contents::Memory(chunk.into())));
         }
         let last = self.last.take().filter(|(_, filled)| filled + chunk.len() <= BLOCK_BYTES);
@@ -103,7 +127,8 @@ impl Room {
 
     fn free(&mut self, contents: Contents) {
         self.memory_bytes -=
-            OVERHEAD_BYTES + if let Contents::Memory(chunk) = contents { chunk.len() } else { 0 };
+            LOCAL_BYTES + if let Contents::Memory(chunk) = contents { chunk.len() } else { 0 };
+        self.report();
     }
 }
 
@@ -120,17 +145,22 @@ impl Store {
     pub fn open(ctx: &OperatorContext, name: Option<&str>) -> Result<Self> {
         // Any other backend leaves all rows in memory anyway.
         let budget = ctx.state.as_ref().filter(|state| state.can_fetch()).map(|state| state.budget_bytes());
-        let share = |bytes: usize| (bytes / MEMORY_SHARE).clamp(*MEMORY_BYTES.start(), *MEMORY_BYTES.end());
+        let share =
+            |bytes: usize| (bytes / CONTENTS_SHARE).clamp(*CONTENTS_BYTES.start(), *CONTENTS_BYTES.end());
         let lane = |_| Lane { remote: name.map(|_| FIRST), ..Lane::default() };
         Ok(Store {
             rows: name.map_or_else(|| Ok(OrderedRows::default()), |name| open_ordered(ctx, name))?,
             lanes: (0..ctx.task.key_groups().end).map(lane).collect(),
             room: Room {
-                disk: SmallBlocks::under(ctx.task.settings.scratch.clone()),
+                disk: SmallBlocks::under(spill_directory(ctx)),
                 last: None,
                 hasher: DefaultHashBuilder::default(),
                 memory_bytes: 0,
-                memory_bytes_max: budget.map_or(0, share),
+                contents_bytes_max: budget.map_or(0, share),
+                reported_bytes: 0,
+                memory_bytes_max: budget.map_or(0, |_| FREE_BYTES),
+                lease: None,
+                ctx: ctx.clone(),
                 file_bytes_max: budget.map_or(0, spill_file_bytes),
             },
             has_checkpoints: ctx.task.snapshots.last_commit_waits(),
@@ -208,19 +238,22 @@ impl Store {
         }
     }
 
-    /// Makes the first remote chunks local. Returns whether the first remote position has moved.
+    /// Makes the first remote chunks local. Returns `false` if it could take none of them.
     fn read_ahead(&mut self, group: u16, from: Position, bytes: usize) -> Result<bool> {
-        let (chunks, mut next) = self.remote_page(group, (from, i64::MAX), bytes.max(READAHEAD_BYTES))?;
-        let lane = &mut self.lanes[usize::from(group)];
-        for (position, chunk) in chunks {
-            let Some(contents) = self.room.put(&chunk)? else {
-                next = Some(position);
-                break;
+        let (lane, mut left, mut next) =
+            (&mut self.lanes[usize::from(group)], bytes.max(READAHEAD_BYTES), None);
+        let before = lane.local.len();
+        self.rows.scan(group, &[], &key_of(from, group), |key, chunk| {
+            let Some(contents) = (if left > 0 { self.room.put(chunk)? } else { None }) else {
+                next = Some(position_of(key));
+                return Ok(ControlFlow::Break(()));
             };
-            lane.local.insert(position, Local { contents, is_written: true });
-        }
+            left = left.saturating_sub(chunk.len() + OVERHEAD_BYTES);
+            lane.local.insert(position_of(key), Local { contents, is_written: true });
+            Ok(ControlFlow::Continue(()))
+        })?;
         (lane.remote, lane.is_exact) = (next, true);
-        Ok(next != Some(from))
+        Ok(next.is_none() || lane.local.len() > before)
     }
 
     fn remote_page(&self, group: u16, (from, until): (Position, i64), bytes: usize) -> Result<Page> {

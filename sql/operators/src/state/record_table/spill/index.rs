@@ -102,16 +102,15 @@ impl Index {
         self.find(hash, |other| other == place).is_some()
     }
 
-    /// Removes the first place that passes a test. Returns whether there was one.
+    /// Removes the first place that passes a test.
     #[inline]
-    pub fn remove(&mut self, hash: u64, is_wanted: impl FnMut(u32) -> bool) -> bool {
-        let Some((home, slot)) = self.find(hash, is_wanted) else { return false };
+    pub fn remove(&mut self, hash: u64, is_wanted: impl FnMut(u32) -> bool) {
+        let Some((home, slot)) = self.find(hash, is_wanted) else { return };
         let bucket = &mut self.buckets[home];
         let (last, mut tags) = (bucket.tags.ilog2() as usize / 8, bucket.tags.to_le_bytes());
         (tags[slot], bucket.places[slot]) = (tags[last], bucket.places[last]);
         tags[last] = 0;
         (bucket.tags, self.rows) = (u128::from_le_bytes(tags), self.rows - 1);
-        true
     }
 }
 
@@ -128,7 +127,8 @@ mod tests {
         let mut is_in = Vec::new();
         for place in 0..10 * rows {
             if let Some(old) = place.checked_sub(rows) {
-                assert_eq!(index.remove(hash(old), |other| other == old), is_in[old as usize]);
+                assert_eq!(index.has(hash(old), old), is_in[old as usize]);
+                index.remove(hash(old), |other| other == old);
                 assert!(!index.has(hash(old), old));
             }
             is_in.push(index.insert(hash(place), place));

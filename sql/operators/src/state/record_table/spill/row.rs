@@ -12,11 +12,10 @@ const CHECKSUM_BYTES: usize = 4;
 /// After the checksum: the lengths of its key and value, its stored bytes, its key group, and its flags.
 const HEAD_BYTES: usize = CHECKSUM_BYTES + 9;
 const DIRTY: u8 = 1;
-const COMPLETE: u8 = 2;
 /// The time of its last write follows its value.
-const STAMPED: u8 = 4;
+const STAMPED: u8 = 2;
 
-/// What an [`Entry`] holds, and its time.
+/// What a complete [`Entry`] holds, and its time.
 #[derive(Clone, Copy)]
 pub struct Row<'a> {
     pub key: &'a [u8],
@@ -31,9 +30,7 @@ impl<'a> Row<'a> {
     #[inline]
     pub fn of(entry: &'a Entry, stamp_ms: Option<i64>) -> Self {
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
-        let flags = flag(entry.is_dirty, DIRTY)
-            | flag(entry.is_complete, COMPLETE)
-            | flag(stamp_ms.is_some(), STAMPED);
+        let flags = flag(entry.is_dirty, DIRTY) | flag(stamp_ms.is_some(), STAMPED);
         // Only a log needs the exact count, which is within its value.
         let stored = u16::try_from(entry.stored).unwrap_or(u16::MAX);
         Row { key: entry.key(), value: entry.value(), stamp_ms, stored, group: entry.group, flags }
@@ -84,7 +81,7 @@ impl<'a> Row<'a> {
     /// An entry that no batch has touched.
     #[inline]
     pub fn entry(&self) -> Entry {
-        let mut entry = Entry::new(self.group, self.key, 0, self.flags & COMPLETE != 0);
+        let mut entry = Entry::new(self.group, self.key, 0, true);
         entry.set(self.value);
         (entry.is_dirty, entry.stored) = (self.is_dirty(), self.stored.into());
         entry

@@ -69,7 +69,7 @@ fn the_oldest_rows_go_to_the_backend_when_the_index_or_the_file_is_full() {
 }
 
 #[test]
-fn the_file_shrinks_when_its_rows_expire_or_are_deleted() {
+fn segments_are_freed_when_their_rows_expire_or_are_deleted() {
     for ttl_ms in [Some(100), None] {
         let (ctx, mut table) = open(&MemoryState::new(KIND, 0, 1, 128), 0, ttl_ms, false);
         (0..200).for_each(|number| put(&mut table, number, 300));
