@@ -70,6 +70,8 @@ QUERIES = [
     ("a join on `a = b OR c = d`", "even", "SELECT a.k, b.n FROM t0 a JOIN t1 b ON a.n = b.n OR a.s = b.s"),
     ("the same as a left join, in batch mode", "batch", "SELECT a.k, b.n FROM t0 a LEFT JOIN t1 b ON a.n = b.n OR a.s = b.s"),
     ("the same in `NOT EXISTS`", "even", "SELECT k FROM t0 a WHERE NOT EXISTS (SELECT * FROM t1 b WHERE a.n = b.n OR a.s = b.s)"),
+    ("the same as a left join of streams", "even", "SELECT a.k, b.n FROM t0 a LEFT JOIN t1 b ON a.n = b.n OR a.s = b.s"),
+    ("the same as a left join of changes", "changes", "SELECT a.k, b.n FROM t0 a LEFT JOIN t1 b ON a.n = b.n OR a.s = b.s"),
     ("a join on a band of numbers, with a hot key", "hot", f"SELECT a.k FROM {PAIRS} AND {NEAR}"),
     ("the same on `a.n + 1 = b.n`, as a left join", "hot", "SELECT a.k, b.s FROM t0 a LEFT JOIN t1 b ON a.k = b.k AND a.n + 1 = b.n"),
     (

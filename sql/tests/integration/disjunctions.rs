@@ -1,6 +1,8 @@
 //! Joins whose equalities are in an `OR`, against plans that test every pair.
 
-use crate::harness::{BATCH, FOUR_TASKS, STREAMING, check_all, in_each_way, same_rows};
+use crate::harness::{
+    BATCH, EXPIRING, FOUR_TASKS, STREAMING, TINY_BUDGET, check_all, in_each_way, same_rows,
+};
 
 /// Rows repeat, some values are NULL, and many pairs pass several branches.
 const TABLES: &str = "
@@ -42,4 +44,42 @@ fn each_pair_and_each_row_without_one_comes_once() {
             same_rows(&wanted, &way.table(TABLES, query)?)
         })
     });
+}
+
+/// No rule splits these joins, so they search by their branches.
+#[test]
+fn changing_rows_find_their_partners_in_each_branch() {
+    let changing = format!(
+        "{TABLES} CREATE VIEW ct AS SELECT MAX(x) AS x, NULLIF(MOD(SUM(x), 9), 1) AS y, MIN(s) AS s FROM t GROUP BY MOD(x + y, 37), s;
+        CREATE VIEW cu AS SELECT MAX(x) - 50 AS x, MIN(y) AS y, MAX(s) AS s FROM u GROUP BY MOD(x, 41);"
+    );
+    let conditions = [
+        "a.x = b.x OR a.y = b.y AND a.s = b.s",
+        "(a.x = b.x OR b.y IS NULL) AND (a.s IS NOT DISTINCT FROM b.s OR a.y = b.y) AND a.x <> b.y",
+        "a.s = b.s AND a.x < b.x AND a.y IN (b.y, b.x + 1)",
+        "a.y = COALESCE(b.y, a.y) AND b.x > 3",
+        // Doubles are no keys, so the second branch has none.
+        "a.x = b.x OR CAST(a.y AS DOUBLE) = CAST(b.y AS DOUBLE) AND a.s = '3'",
+    ];
+    let forms = [
+        "SELECT * FROM ct a JOIN cu b ON ?",
+        "SELECT * FROM ct a FULL JOIN cu b ON ?",
+        "SELECT * FROM t a WHERE NOT EXISTS (SELECT * FROM cu b WHERE ?)",
+    ];
+    let queries = Vec::from_iter(forms.iter().flat_map(|form| conditions.map(|on| form.replace('?', on))));
+    let plainly = format!("SET 'table.optimizer.rules-enabled' = 'false'; {changing}");
+    check_all("branches", &Vec::from_iter(queries.iter().map(String::as_str)), |query| {
+        let wanted = BATCH.table(&plainly, query)?;
+        in_each_way(query, &[&STREAMING, &FOUR_TASKS, &TINY_BUDGET, &EXPIRING], &|way| {
+            same_rows(&wanted, &way.table(&changing, query)?)
+        })
+    });
+}
+
+#[test]
+fn an_outer_join_of_endless_streams_needs_an_equality_in_each_branch() {
+    let table = "CREATE TABLE e (x INT, y INT) WITH ('connector' = 'datagen');";
+    let plan = |on: &str| STREAMING.table(table, &format!("EXPLAIN SELECT * FROM e a LEFT JOIN e b ON {on}"));
+    plan("a.x = b.x OR a.y = b.y").unwrap();
+    assert!(plan("a.x = b.x OR a.y < b.y").unwrap_err().contains("has no equality"));
 }

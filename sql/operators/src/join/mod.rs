@@ -1,6 +1,7 @@
 //! Joins. Input 0 is the left side; the output has all left columns, then all right ones.
 
 mod bounds;
+mod branches;
 mod changes;
 mod clocked;
 mod deferred;
@@ -35,7 +36,7 @@ pub use interval::Expiry;
 pub use lookup::{Load, LookupJoin};
 pub use meeting::Semi;
 pub use multi::MultiJoin;
-pub use pairs::{Condition, Shape};
+pub use pairs::{Branch, Condition, Shape};
 pub use prefilter::{Closing, Prefilter, Prefiltering};
 pub use spec::StreamingJoin;
 pub use temporal::TemporalJoin;

@@ -32,6 +32,12 @@ pub fn has_null(column: &ArrayRef, null_keys: Option<NullBuffer>) -> bool {
     column.logical_nulls().is_some_and(|nulls| (!nulls.inner()).set_indices().any(has_key))
 }
 
+/// What a branch of an `OR` asks of the rows of one side. Two rows meet it only if both pass, and their keys are equal.
+pub struct Branch {
+    pub passes: BooleanBuffer,
+    pub keys: Vec<ArrayRef>,
+}
+
 /// The part of a join condition that is not a key.
 pub trait Condition: std::fmt::Debug + Send + Sync {
     fn reads(&self, column: usize) -> bool;
@@ -40,6 +46,16 @@ pub trait Condition: std::fmt::Debug + Send + Sync {
     /// Whether it has any [`operands`](Self::operands).
     fn has_operands(&self) -> bool {
         false
+    }
+
+    /// The number of [`Branch`]es, if the condition implies an `OR` that serves a search better than the operands.
+    fn branch_count(&self) -> usize {
+        0
+    }
+
+    /// For rows of one side. `None` if it cannot be computed for all of them.
+    fn branch(&self, _number: usize, _side: usize, _rows: &ChangeBatch) -> Option<Branch> {
+        None
     }
 
     /// Whether a pair that fails becomes a dead letter, and so must not be tested twice.

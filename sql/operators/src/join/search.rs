@@ -1,4 +1,4 @@
-//! Finds the rows of a hot key that the inequalities of a join allow, so that a change does not meet them all.
+//! Finds the rows of a hot key that the inequalities or the `OR` of a join allow, so that a change does not meet them all.
 //!
 //! An index names a row by its hash and its *block*: a page of a list, or a span of a log. It is no state. One scan
 //! builds it, and blocks that were written are read again before its next use. Entries of rows that are gone only
@@ -17,6 +17,7 @@ use flott_dataflow::memory::Lease;
 use flott_schema::Result;
 
 use super::bounds::{Bounds, Disk, Entry, Target, WHOLE};
+use super::branches::points;
 use super::changes::Change;
 use super::meeting::Run;
 use super::pairs::Condition;
@@ -108,6 +109,24 @@ pub struct Visits {
     pub next: Vec<(Wanted, Vec<Change>)>,
 }
 
+/// What the rows of a batch search for. Each has one item, or one for each branch of an `OR`.
+#[derive(Default)]
+pub struct RowLimits {
+    all: Vec<Limits>,
+    each: usize,
+}
+
+impl RowLimits {
+    fn of(&self, row: u32) -> &[Limits] {
+        &self.all[row as usize * self.each..][..self.each]
+    }
+
+    /// For a row that needs no more partners.
+    pub fn close(&mut self, row: u32) {
+        self.all[row as usize * self.each..][..self.each].fill(None);
+    }
+}
+
 /// The indexes of one stored side.
 pub struct Search {
     ctx: OperatorContext,
@@ -142,6 +161,10 @@ impl Search {
         }
     }
 
+    pub fn has_branches(&self) -> bool {
+        self.condition.branch_count() > 0
+    }
+
     /// Call it after each batch, since the side's list of writes has no other bound.
     pub fn note_writes(&mut self, stored: &mut Side) {
         for page in stored.lists.pages.take_written() {
@@ -165,7 +188,7 @@ impl Search {
         stored: &mut Side,
         (key, list): (&[u8], Place),
         (changes, mut wanted): (&[Change], Wanted),
-        (batch, limits): (&ChangeBatch, &mut Vec<Limits>),
+        (batch, limits): (&ChangeBatch, &mut RowLimits),
     ) -> Result<Option<Visits>> {
         let mut returned = Vec::new();
         if let (Wanted::Unmatched(enough, taken), Some(first)) = (&wanted, list.page()) {
@@ -195,9 +218,8 @@ impl Search {
         if index.scans == SCANS_MAX {
             index.bounds.add(returned);
             self.update(&mut index, stored, (key, list))?;
-            if limits.is_empty() {
-                *limits =
-                    limits_of(&self.condition.operands_for(self.side, 1 - self.side, batch), batch.len());
+            if limits.all.is_empty() {
+                *limits = self.limits(batch);
             }
             visits = Some(find(&mut index, list, (changes, wanted), limits)?);
         }
@@ -205,6 +227,16 @@ impl Search {
         self.indexes.insert(name, index);
         self.trim()?;
         Ok(visits)
+    }
+
+    fn limits(&self, batch: &ChangeBatch) -> RowLimits {
+        let (side, each) = (1 - self.side, self.condition.branch_count());
+        if each == 0 {
+            let all = limits_of(&self.condition.operands_for(self.side, side, batch), batch.len());
+            return RowLimits { all, each: 1 };
+        }
+        let all = points(&*self.condition, (side, batch), &self.hasher);
+        RowLimits { all: all.into_iter().map(|point| point.map(|[low, high]| [high, low])).collect(), each }
     }
 
     /// The entries of a list that still name a row without a match.
@@ -315,6 +347,14 @@ impl Search {
         let rows = self.decoded.finish()?;
         self.decoded.store_matches(stored, &rows.matches)?;
         let rows = ChangeBatch::new(targets.len(), rows.columns)?;
+        let each = self.condition.branch_count();
+        if each > 0 {
+            let all = points(&*self.condition, (self.side, &rows), &self.hasher);
+            to.extend(
+                all.into_iter().enumerate().filter_map(|(at, point)| Some((point?, targets[at / each]))),
+            );
+            return Ok(());
+        }
         let bounds = bounds_of(&self.condition.operands_for(self.side, self.side, &rows));
         for entry in targets.into_iter().enumerate().filter_map(|(row, target)| Some((bounds(row)?, target)))
         {
@@ -348,7 +388,7 @@ fn find(
     index: &mut Index,
     list: Place,
     (changes, wanted): (&[Change], Wanted),
-    limits: &[Limits],
+    limits: &RowLimits,
 ) -> Result<Visits> {
     let (mut pairs, mut found, mut done) = (Vec::<(Target, u32)>::new(), Vec::new(), 0);
     let (mut taken, mut cut, mut counts) = (Vec::new(), Vec::new(), HashMap::<Target, usize>::new());
@@ -358,7 +398,7 @@ fn find(
     let most = index.blocks.len().max(index.rows / 8);
     while pairs.len() < VISITS_MAX && done < changes.len() {
         let mut has_more = false;
-        for limits in changes[done].rows().map(|row| limits[row as usize]) {
+        for limits in changes[done].rows().flat_map(|row| limits.of(row)).copied() {
             if let Wanted::FewOfStored(_) = wanted {
                 index.bounds.take(limits, &mut taken, |target| {
                     found.push(target);

@@ -1,12 +1,14 @@
 //! The kinds of streaming join, and how each stores its inputs.
 
+use flott_dataflow::context::OperatorContext;
 use serde::{Deserialize, Serialize};
 
 use super::deferred::Deferral;
 use super::interval::Expiry;
 use super::meeting::Semi;
 use super::pairs::Shape;
-use super::partners::COUNT_BYTES;
+use super::partners::{COUNT_BYTES, Partners};
+use super::search::Search;
 use super::side::Layout;
 use crate::lists::Identity;
 use crate::row::SortKey;
@@ -121,6 +123,18 @@ impl StreamingJoin {
 
     pub(super) fn count_bytes(&self, side: usize) -> usize {
         if self.shape.outer[side] { COUNT_BYTES } else { 0 }
+    }
+
+    pub(super) fn partners(&self, side: usize) -> Partners {
+        Partners::new(&self.shape.types[side], self.shape.outer[side], self.has_number(side))
+            .skipping_matched(self.needs_one_match(side))
+    }
+
+    /// Among the stored rows of a side, if the condition allows one.
+    pub(super) fn search(&self, ctx: &OperatorContext, side: usize) -> Option<Search> {
+        let condition =
+            self.shape.condition.as_ref().filter(|on| on.has_operands() || on.branch_count() > 0)?;
+        (self.set != Some(side)).then(|| Search::new(ctx, side, condition.clone(), self.partners(side)))
     }
 
     pub(super) fn layout(&self, side: usize) -> Layout {

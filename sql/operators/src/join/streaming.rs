@@ -1,7 +1,7 @@
 //! The symmetric hash join of two changelogs, also as a semi join, and the interval join.
 //!
 //! A stored row starts with its match count if its side is outer. A batch first meets the partners that are at hand,
-//! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities, a `search` picks among those.
+//! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities or an `OR`, a `search` picks among those.
 
 use std::collections::VecDeque;
 
@@ -19,12 +19,11 @@ use super::null_test::NullTest;
 use super::pairs::{PADDING, Stored, part_rows};
 use super::partners::{Partners, has_match};
 use super::renewals::Renewals;
-use super::search::{SMALL_LOG_BYTES, Search, Visits, Wanted};
+use super::search::{RowLimits, SMALL_LOG_BYTES, Search, Visits, Wanted};
 use super::set;
 use super::side::{Found, Place, Side};
 use super::spec::StreamingJoin;
 use crate::amend::{Matched, match_retractions};
-use crate::batch::join::ordered::Limits;
 use crate::lists::{Lists, entries, is_long};
 use crate::row::{BATCH_ROWS, Encoded, Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
@@ -58,7 +57,7 @@ struct Part {
     /// Stored rows that are not decoded yet, with the slot of their key and the changes that meet them.
     later: VecDeque<(u32, Place, Reach, Vec<Change>)>,
     /// Of each row, once a search has needed them.
-    limits: Vec<Limits>,
+    limits: RowLimits,
     /// The changes in `later`, which can only be padded after it.
     unfinished: Vec<Change>,
     /// The most stored rows in the next chunk.
@@ -117,8 +116,8 @@ impl Spec for StreamingJoin {
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
             sides: [side(0, "left")?, side(1, "right")?],
-            partners: [0, 1].map(|at| partners_of(&spec, at)),
-            searches: [0, 1].map(|at| search_of(ctx, &spec, at)),
+            partners: [0, 1].map(|at| spec.partners(at)),
+            searches: [0, 1].map(|at| spec.search(ctx, at)),
             spec,
             null_test,
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
@@ -137,16 +136,6 @@ impl Spec for StreamingJoin {
             part_rows: [64; 2],
         }))
     }
-}
-
-fn partners_of(spec: &StreamingJoin, side: usize) -> Partners {
-    Partners::new(&spec.shape.types[side], spec.shape.outer[side], spec.has_number(side))
-        .skipping_matched(spec.needs_one_match(side))
-}
-
-fn search_of(ctx: &OperatorContext, spec: &StreamingJoin, side: usize) -> Option<Search> {
-    let condition = spec.shape.condition.as_ref().filter(|on| on.has_operands() && spec.set != Some(side))?;
-    Some(Search::new(ctx, side, condition.clone(), partners_of(spec, side)))
 }
 
 fn own_and_other(sides: &mut [Side; 2], side: usize) -> (&mut Side, &mut Side) {
@@ -306,8 +295,8 @@ impl Joining {
             true => self.take_renewals((side, &slots), &mut changes, &mut probed),
             false => Vec::new(),
         };
-        // A search meets few of the partners.
-        if may_skip && self.searches[1 - side].is_none() {
+        // A search by inequalities meets few of the partners. One by branches may well meet most.
+        if may_skip && self.searches[1 - side].as_ref().is_none_or(Search::has_branches) {
             self.defer((side, &batch, &slots), &mut changes, &mut probed);
         }
         if !renewing.is_empty() {
@@ -365,7 +354,16 @@ impl Joining {
         }
         let (changes, stored) = (amended.unwrap_or(changes), partners.finish()?);
         let chunk_rows = if spec.needs_one_match(side) { FIRST_CHUNK_ROWS } else { BATCH_ROWS };
-        Ok(Part { meeting, slots, changes, stored, later, limits: Vec::new(), unfinished, chunk_rows })
+        Ok(Part {
+            meeting,
+            slots,
+            changes,
+            stored,
+            later,
+            limits: RowLimits::default(),
+            unfinished,
+            chunk_rows,
+        })
     }
 
     /// Goes on to the next chunk of stored rows. Returns `false` if the part is joined.
@@ -390,11 +388,9 @@ impl Joining {
                     hashes.retain(|_| are_open.next() == Some(true));
                 }
                 changes.retain(is_open);
-                for row in changes.iter().flat_map(|change| change.rows()).map(|row| row as usize) {
-                    if let Some(limits) = part.limits.get_mut(row).filter(|_| part.meeting.matches[row] > 0) {
-                        *limits = None;
-                    }
-                }
+                let rows = changes.iter().flat_map(|change| change.rows());
+                rows.filter(|row| part.meeting.matches[*row as usize] > 0)
+                    .for_each(|row| part.limits.close(row));
                 if changes.is_empty() {
                     continue;
                 }
@@ -506,8 +502,7 @@ impl Stateful for Joining {
         if input == 1 && self.null_test.as_mut().is_some_and(|test| test.ends_with(&self.spec.shape, &batch))
         {
             self.spec.semi = None;
-            (self.partners[0], self.searches[0]) =
-                (partners_of(&self.spec, 0), search_of(&self.ctx, &self.spec, 0));
+            (self.partners[0], self.searches[0]) = (self.spec.partners(0), self.spec.search(&self.ctx, 0));
         }
         if self.spec.set == Some(input) {
             let (side, keys) = (&mut self.sides[input], self.spec.shape.keys());

@@ -14,7 +14,7 @@ use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_schema::Result;
 use flott_types::Type;
 
-use super::{Condition, Deferral, Expiry, MultiJoin, Shape, StreamingJoin};
+use super::{Branch, Condition, Deferral, Expiry, MultiJoin, Shape, StreamingJoin};
 use crate::row::integers;
 use crate::state::Ttl;
 use crate::testing::{BACKENDS, Driven, Random, Table};
@@ -60,6 +60,38 @@ impl Condition for Near {
         let values = integers(&rows.columns()[2]);
         let shifted = |by| Arc::new(Int64Array::from_iter_values(values.iter().map(|value| value + by))) as _;
         [[-3, 8], [0, 0]][side].map(|by| self.1.is_none_or(|bad| !values.contains(&bad)).then(|| shifted(by)))
+    }
+}
+
+fn shares_a_digit(left: i64, right: i64) -> bool {
+    left % 100 == right % 100 || left / 100 == right / 100 && left >= 100 || right == 3
+}
+
+/// [`shares_a_digit`], with its branches. It counts the pairs, and has no first branch for a batch with this value.
+#[derive(Debug, Default)]
+struct Either(AtomicUsize, Option<i64>);
+
+impl Condition for Either {
+    fn reads(&self, column: usize) -> bool {
+        column % 3 == 2
+    }
+
+    fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer> {
+        self.0.fetch_add(pairs.len(), Ordering::Relaxed);
+        On(shares_a_digit).test(pairs, now_ms)
+    }
+
+    fn branch_count(&self) -> usize {
+        3
+    }
+
+    fn branch(&self, number: usize, side: usize, rows: &ChangeBatch) -> Option<Branch> {
+        let values = integers(&rows.columns()[2]);
+        let passes = |value: &i64| [true, side == 1 || *value >= 100, side == 0 || *value == 3][number];
+        let keys = values.iter().map(|value| [value % 100, value / 100, 0][number]);
+        let keys = Vec::from_iter((number < 2).then(|| Arc::new(Int64Array::from_iter_values(keys)) as _));
+        let fails = number == 0 && self.1.is_some_and(|bad| values.contains(&bad));
+        (!fails).then(|| Branch { passes: values.iter().map(passes).collect(), keys })
     }
 }
 
@@ -155,11 +187,15 @@ fn any_changes_give_the_join_of_the_live_rows() {
 
 #[test]
 fn a_search_finds_the_partners_of_any_changes() {
-    for seed in 0..48 {
+    for seed in 0..72 {
         let (random, outer) = (&mut Random(seed as u64), OUTERS[seed % 4]);
+        let (condition, on): (Arc<dyn Condition>, fn(i64, i64) -> bool) = match seed {
+            ..48 => (Arc::new(Near(0.into(), Some(7))), is_near),
+            _ => (Arc::new(Either(0.into(), Some(7))), shares_a_digit),
+        };
         let (retracts, values) = ([0; 2].map(|_| random.below(3) > 0), [20, 300, 3000][random.below(3)]);
         let mut spec = join(outer, retracts, None);
-        spec.shape.condition = Some(Arc::new(Near(0.into(), Some(7))));
+        spec.shape.condition = Some(condition);
         spec.unique = [0; 2].map(|_| Vec::from_iter((random.below(2) == 0).then_some(1)));
         let ttl = Ttl([0; 2].map(|_| [0, 0, 900][random.below(3)]));
         let mut driven = Driven::new(spec, BACKENDS[seed % 3], ttl);
@@ -183,7 +219,7 @@ fn a_search_finds_the_partners_of_any_changes() {
             }
             changes.chunks(1 + random.below(30)).for_each(|part| table.apply(&driven.push(side, part)));
             if round % 10 == 9 {
-                assert_eq!(table, expected(&live, outer, Some(is_near)), "seed {seed}, round {round}");
+                assert_eq!(table, expected(&live, outer, Some(on)), "seed {seed}, round {round}");
             }
             if random.below(20) == 0 {
                 driven.restore();
@@ -205,6 +241,19 @@ fn a_change_of_a_hot_key_meets_only_the_blocks_that_inequalities_allow() {
             let compared = near.0.load(Ordering::Relaxed);
             assert!(compared < 1500 * 1500 / 20, "{kind:?} {outer:?} {compared}");
         }
+    }
+}
+
+#[test]
+fn a_change_meets_only_the_rows_that_share_the_keys_of_a_branch() {
+    for (kind, retracts) in [(BACKENDS[0], true), (BACKENDS[1], false)] {
+        let (either, mut spec) = (Arc::new(Either::default()), join([true, false], [retracts; 2], None));
+        spec.shape.condition = Some(either.clone());
+        let mut driven = Driven::new(spec, kind, Ttl::default());
+        let rows = Vec::from_iter((0..1000).map(|at| format!("+I 1 0 {}", 101 * at)));
+        rows.chunks(50).for_each(|rows| (0..2).for_each(|side| drop(driven.push(side, rows))));
+        let compared = either.0.load(Ordering::Relaxed);
+        assert!(compared < 1000 * 1000 / 20, "{kind:?} {compared}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Relational algebra with time attributes and changelog modes.
 
+mod alternatives;
 mod apply;
 mod chain;
 pub mod estimate;
@@ -16,6 +17,7 @@ mod reuse;
 mod temporal;
 mod unnest;
 
+pub use alternatives::{alternatives, is_not_true, with_lenient_keys};
 pub use apply::{JOINED_KEYS, as_parameter, has_parameter, parameter};
 pub use chain::{Chain, Member};
 pub use filter::limit_in;

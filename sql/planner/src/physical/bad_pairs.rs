@@ -8,7 +8,7 @@ use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput};
 use flott_dataflow::context::{OperatorContext, OperatorMetrics};
 use flott_schema::{Error, Result};
-use flott_table::join::{Condition, Shape};
+use flott_table::join::{Branch, Condition, Shape};
 
 use super::bad_rows::{Blame, in_parts};
 
@@ -88,6 +88,14 @@ impl Condition for Blaming {
 
     fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
         self.strict.operands(side, rows)
+    }
+
+    fn branch_count(&self) -> usize {
+        self.strict.branch_count()
+    }
+
+    fn branch(&self, number: usize, side: usize, rows: &ChangeBatch) -> Option<Branch> {
+        self.strict.branch(number, side, rows)
     }
 
     fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer> {

@@ -297,7 +297,7 @@ fn open_end(condition: &Expr, left_width: usize) -> Option<Implied> {
 }
 
 /// Two values of different sides, each over its own, and the side of the second.
-fn opposed(first: &Expr, second: &Expr, left_width: usize) -> Option<([Expr; 2], usize)> {
+pub fn opposed(first: &Expr, second: &Expr, left_width: usize) -> Option<([Expr; 2], usize)> {
     match (of_one_side(first, left_width)?, of_one_side(second, left_width)?) {
         ((0, left), (1, right)) => Some(([left, right], 1)),
         ((1, right), (0, left)) => Some(([left, right], 0)),

@@ -9,6 +9,7 @@ use flott_table::row::SortKey;
 use flott_table::state::Emit;
 use flott_types::connector::Changelog;
 
+use super::branches::has_keyed_branches;
 use super::drift::{Drift, Varies};
 use super::keys::{Key, joined};
 use super::lower::Lowering;
@@ -153,6 +154,7 @@ impl Lowering<'_> {
         // Joins for subqueries have no position. They have one row per key, or only rows with NULLs on one side.
         if method == Method::Regular
             && keys.is_empty()
+            && !rest.iter().any(|one| has_keyed_branches(one, rel.inputs[0].width()))
             && !rel.inputs.iter().any(is_small)
             && rel.span != Span::empty()
             && !rel.ttl_ms.iter().all(|hint| hint.map_or(!self.settings.state_ttl.is_zero(), |ms| ms > 0))

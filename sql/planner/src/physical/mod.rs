@@ -5,6 +5,7 @@ mod bad_pairs;
 mod bad_rows;
 mod batch;
 mod bounds;
+mod branches;
 mod build;
 mod capture;
 mod changelog;

@@ -1,6 +1,7 @@
 //! Operators that only evaluate expressions.
 
 use super::bounds::{Bound, bounds};
+use super::branches::{BranchPrograms, branches};
 use arrow_array::Array;
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
@@ -12,7 +13,7 @@ use flott_dataflow::element::Signal;
 use flott_dataflow::stage::Flow;
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, ErrorCode, Result};
-use flott_table::join::Condition;
+use flott_table::join::{Branch, Condition};
 use flott_table::rank::Contenders;
 use flott_table::recall::Evaluate;
 use flott_table::repair::Gaps;
@@ -163,6 +164,7 @@ pub struct JoinCondition {
     program: Program,
     /// For [`Condition::operands`].
     bounds: [Option<Bound>; 2],
+    branches: Vec<BranchPrograms>,
 }
 
 impl JoinCondition {
@@ -173,6 +175,7 @@ impl JoinCondition {
             program: Program::new(None, std::slice::from_ref(&expr), zone)?.with_names(names),
             expr,
             bounds: [None, None],
+            branches: Vec::new(),
         })
     }
 
@@ -180,9 +183,15 @@ impl JoinCondition {
         JoinCondition { program: self.program.blaming_rows(blames), ..self }
     }
 
-    /// Lets a join search by the condition's inequalities.
+    /// Lets a join search by the condition's inequalities, or by its `OR`s.
     pub fn with_bounds(self, left_width: usize, sliced: &[usize], zone: ZoneId) -> Result<Self> {
-        Ok(JoinCondition { bounds: bounds(&self.expr, left_width, sliced, zone)?, ..self })
+        let bounds = bounds(&self.expr, left_width, sliced, zone)?;
+        // A band narrows the search well, and so does one inequality beside a branch without a key.
+        let branches = match bounds.iter().flatten().count() {
+            2 => Vec::new(),
+            count => branches(&self.expr, left_width, count > 0, zone)?,
+        };
+        Ok(JoinCondition { bounds, branches, ..self })
     }
 }
 
@@ -203,6 +212,14 @@ impl Condition for JoinCondition {
 
     fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
         self.bounds.each_ref().map(|bound| bound.as_ref()?.operand(side, rows))
+    }
+
+    fn branch_count(&self) -> usize {
+        self.branches.len()
+    }
+
+    fn branch(&self, number: usize, side: usize, rows: &ChangeBatch) -> Option<Branch> {
+        self.branches[number].run(side, rows)
     }
 
     fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer> {

@@ -2,8 +2,6 @@
 //!
 //! `ON a OR b` is the union of `ON a` and of `ON b AND a IS NOT TRUE`.
 
-mod alternatives;
-
 use flott_expr::Expr;
 use flott_types::Type;
 
@@ -11,9 +9,8 @@ use super::predicate_pushdown;
 use super::properties::{is_repeatable, may_multiply};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, all_of, conjuncts, has_floats, is_safe, predicate};
-use crate::logical::{Joining, Op, Rel, Semi, of_one_side};
+use crate::logical::{Joining, Op, Rel, Semi, alternatives, is_not_true, of_one_side, with_lenient_keys};
 use crate::settings::{PlannerSettings, Revision};
-use alternatives::{alternatives, is_not_true, with_lenient_keys};
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| expand(rel, JOINS_MAX, settings));
 /// Prepares outer joins for [`RULE`]: each becomes an inner join, and an anti join for the rows to pad.

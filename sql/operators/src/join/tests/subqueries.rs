@@ -116,7 +116,8 @@ fn a_semi_join_has_each_left_row_with_a_partner_once() {
     for seed in 0..24 {
         follow_semi_join(seed, semi_join(is_near, &[]), is_near, 400);
         let near: (Arc<dyn Condition>, fn(i64, i64) -> bool) = (Arc::new(Near(0.into(), Some(7))), is_near);
-        for (condition, on) in [near, (Arc::new(Above(On(seldom), 0.into(), false)), seldom)] {
+        let either = (Arc::new(Either(0.into(), Some(7))) as _, shares_a_digit as _);
+        for (condition, on) in [near, either, (Arc::new(Above(On(seldom), 0.into(), false)), seldom)] {
             let mut spec = semi_join(on, &[]);
             spec.shape.condition = Some(condition);
             follow_semi_join(seed, spec, on, 400);

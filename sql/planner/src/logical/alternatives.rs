@@ -2,8 +2,8 @@
 
 use flott_expr::Expr;
 
+use super::join::of_one_side;
 use crate::exprs::{ExprExt, all_of, conjuncts, disjuncts, is_exact, only_overflows, predicate};
-use crate::logical::of_one_side;
 
 pub fn is_not_true(condition: Expr) -> Expr {
     predicate("NOT", vec![predicate("IS TRUE", vec![condition])])

@@ -1,0 +1,111 @@
+//! Finds the branches of the `OR`s by which a join of streams searches, if no rule has split it.
+//!
+//! The condition still tests each pair that is found, so a branch may leave out some of its conjuncts.
+
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+
+use flott_dataflow::columnar::ChangeBatch;
+use flott_expr::{Expr, Program};
+use flott_schema::Result;
+use flott_table::join::Branch;
+use flott_types::ZoneId;
+
+use super::bounds::opposed;
+use crate::exprs::{ExprExt, all_of, conjuncts, is_exact, is_safe, predicate};
+use crate::logical::{alternatives, of_one_side};
+
+/// A stored row has an entry for each branch that it passes.
+const BRANCHES_MAX: usize = 8;
+
+/// What a branch asks of each side, over the columns of that side.
+#[derive(Clone, Default)]
+struct Demands {
+    tests: [Vec<Expr>; 2],
+    keys: [Vec<Expr>; 2],
+}
+
+impl Demands {
+    fn and(mut self, condition: &Expr, left_width: usize) -> Self {
+        for one in conjuncts(condition) {
+            if let Some((side, test)) = of_one_side(&one, left_width).filter(|_| is_safe(&one)) {
+                self.tests[side].push(test);
+            } else if let Some((name @ ("=" | "IS NOT DISTINCT FROM"), [first, second])) = one.as_call()
+                && is_exact(&first.ty)
+                && first.ty.arrow() == second.ty.arrow()
+                && let Some((keys, _)) = opposed(first, second, left_width)
+            {
+                for (side, key) in keys.into_iter().enumerate() {
+                    self.tests[side]
+                        .extend((name == "=").then(|| predicate("IS NOT NULL", vec![key.clone()])));
+                    self.keys[side].push(key);
+                }
+            }
+        }
+        self
+    }
+
+    fn has_key(&self) -> bool {
+        !self.keys[0].is_empty()
+    }
+
+    fn compiled(&self, zone: ZoneId) -> Result<BranchPrograms> {
+        let program = |side: usize| {
+            let passes = all_of(&self.tests[side]).unwrap_or_else(|| Expr::boolean(true));
+            Program::new(None, &[&[passes], &self.keys[side][..]].concat(), zone)
+        };
+        Ok(BranchPrograms([program(0)?, program(1)?]))
+    }
+}
+
+/// For each side: whether a row passes, and then its keys.
+pub struct BranchPrograms([Program; 2]);
+
+impl BranchPrograms {
+    /// `None` if it fails for a row. The pairs then decide whether the query does.
+    pub fn run(&self, side: usize, rows: &ChangeBatch) -> Option<Branch> {
+        // No branch reads the clock.
+        let values = self.0[side].run(rows, 0).ok()?;
+        let (passes, keys) = values.columns().split_first()?;
+        let passes = passes.as_boolean_opt()?;
+        let passes =
+            passes.nulls().map_or_else(|| passes.values().clone(), |nulls| passes.values() & nulls.inner());
+        Some(Branch { passes, keys: keys.to_vec() })
+    }
+}
+
+/// Each branch has an equality, or else a test of one side unless `needs_keys`. Several `OR`s give all their combinations.
+fn demands(condition: &Expr, left_width: usize, needs_keys: bool) -> Option<Vec<Demands>> {
+    let narrows =
+        |one: &Demands| one.has_key() || !needs_keys && one.tests.iter().any(|tests| !tests.is_empty());
+    let mut all = vec![Demands::default()];
+    for choices in conjuncts(condition).iter().filter_map(|one| alternatives(one, left_width)) {
+        let combined = |known: &Demands| {
+            Vec::from_iter(choices.iter().map(|choice| known.clone().and(choice, left_width)))
+        };
+        let alone = combined(&Demands::default());
+        if all.len() * choices.len() <= BRANCHES_MAX
+            && alone.iter().any(Demands::has_key)
+            && alone.iter().all(narrows)
+        {
+            all = all.iter().flat_map(combined).collect();
+        }
+    }
+    (all.len() > 1).then_some(all)
+}
+
+/// Whether a search finds the partners of each row by equalities.
+pub fn has_keyed_branches(condition: &Expr, left_width: usize) -> bool {
+    demands(condition, left_width, true).is_some()
+}
+
+/// Empty if no `OR` serves a search. With `needs_keys`, it does so only with an equality in each branch.
+pub fn branches(
+    condition: &Expr,
+    left_width: usize,
+    needs_keys: bool,
+    zone: ZoneId,
+) -> Result<Vec<BranchPrograms>> {
+    let all = demands(condition, left_width, needs_keys).unwrap_or_default();
+    all.into_iter().map(|one| one.and(condition, left_width).compiled(zone)).collect()
+}
