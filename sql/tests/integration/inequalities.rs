@@ -58,7 +58,7 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
 
 pub const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 32] = [
+const CONDITIONS: [&str; 48] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -91,6 +91,22 @@ const CONDITIONS: [&str; 32] = [
     "a.id + b.id < 150 AND a.x >= b.x - 9 AND (a.x < b.y OR b.y IS NULL)",
     "a.id + b.id < 150 AND (b.ts IS NULL OR b.ts <= a.ts) AND (a.m <= b.m + 3 OR a.m IS NULL)",
     "a.id + b.id < 150 AND (CAST(a.ts AS DATE) > CAST(b.ts AS DATE) OR CAST(b.ts AS DATE) IS NULL)",
+    "a.m + b.x = 0",
+    "ABS(a.d / 10 + b.d / 10) <= 0.1",
+    "a.x + b.y BETWEEN a.k AND 2.5",
+    "ABS(a.m - b.m) <= 0.05 * a.x",
+    "ABS(a.d / 10 - b.d / 10) <= b.d / 500",
+    "ABS(a.x - b.x) < 1 / (a.k * 1E0) AND a.id < 40",
+    "TIMESTAMPDIFF(SECOND, a.ts, b.ts) BETWEEN a.k - 1 AND b.k",
+    "SQRT(POWER(a.d - b.d, 2) + POWER(a.y - b.y, 2)) <= 5",
+    "SQRT((a.x - b.x) * (a.x - b.x) + ABS(a.k - b.k)) <= b.k",
+    "(a.m - b.m) * (a.m - b.m) + ABS(a.y - b.y) <= 4",
+    "POWER(a.d * 1E-200 - b.d * 1E-200, 2) = 0 AND a.id < 9",
+    "POWER(a.x - b.x, 2) + (a.y - 60) < -90",
+    "GREATEST(a.x, b.x) < LEAST(a.y, b.y, -30)",
+    "NOT (a.y < b.x OR a.x >= b.y OR a.k = b.k)",
+    "NOT (a.d < b.d OR a.d > b.d + 1)",
+    "a.id < 40 AND a.id BETWEEN COALESCE(b.x, a.id) AND COALESCE(b.y, a.x, 0)",
 ];
 
 /// The same condition, in which no inequality can be found.

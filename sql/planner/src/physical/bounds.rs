@@ -15,10 +15,11 @@ use flott_schema::Result;
 use flott_table::join::{reversed, successors, with_ties};
 use flott_types::{Type, ZoneId};
 
+use super::consequences::consequences;
+use super::distances::{Slack, excesses};
 use super::inequality::Inequality;
 use crate::exprs::{
-    ExprExt, all_of, columns, conjuncts, fixed_unit_ms, inequalities, is_constant, is_exact, is_safe,
-    scale_of, widens, without_casts,
+    ExprExt, all_of, columns, conjuncts, inequalities, is_constant, is_exact, is_safe, widens, without_casts,
 };
 use crate::logical::of_one_side;
 
@@ -33,6 +34,8 @@ enum Adjustment {
     Strict,
     /// Both are doubles, and this is added to the larger. Times count in milliseconds.
     Slack(f64),
+    /// The same, but each row of this side has its own limit.
+    Tolerance(usize, Slack),
     /// Both are doubles, and NULL is this infinity.
     Open(f64),
     /// That of this side is the start of the other, or a pattern of `LIKE`.
@@ -47,13 +50,15 @@ struct Implied {
     operands: [Expr; 2],
     larger: usize,
     adjustment: Adjustment,
+    /// Of a tolerance.
+    limit: Option<Expr>,
     /// It holds where the operands are equal.
     tie_breaker: Option<Box<Implied>>,
 }
 
 impl Implied {
     fn new(operands: [Expr; 2], larger: usize, adjustment: Adjustment) -> Self {
-        Implied { operands, larger, adjustment, tie_breaker: None }
+        Implied { operands, larger, adjustment, limit: None, tie_breaker: None }
     }
 
     fn of(Inequality { operands, is_left_greater, is_strict }: Inequality) -> Self {
@@ -68,14 +73,25 @@ impl Implied {
     fn compiled(&self, larger: usize, guards: &[Option<Expr>; 2], zone: ZoneId) -> Result<Bound> {
         let program = |side: usize| {
             let mut value = self.operands[side].clone();
-            if matches!(self.adjustment, Adjustment::Slack(_) | Adjustment::Open(_)) && value.ty.is_numeric()
-            {
+            let is_double = matches!(
+                self.adjustment,
+                Adjustment::Slack(_) | Adjustment::Tolerance(..) | Adjustment::Open(_)
+            );
+            if is_double && value.ty.is_numeric() {
                 value = value.cast(&Type::Double)?;
             }
             if let Some(guard) = &guards[side] {
                 value = Expr::call("CASE", vec![guard.clone(), value.clone(), Expr::null(value.ty)])?;
             }
-            Ok::<_, flott_schema::Error>((Program::new(None, std::slice::from_ref(&value), zone)?, value.ty))
+            let limit = self
+                .limit
+                .clone()
+                .filter(|_| matches!(self.adjustment, Adjustment::Tolerance(own, _) if own == side));
+            let (ty, limit) = (value.ty.clone(), limit.map(|limit| limit.cast(&Type::Double)).transpose()?);
+            Ok::<_, flott_schema::Error>((
+                Program::new(None, &Vec::from_iter([value].into_iter().chain(limit)), zone)?,
+                ty,
+            ))
         };
         let tie_breaker = self.tie_breaker.as_ref().map(|one| one.compiled(self.larger, &[None, None], zone));
         Ok(Bound {
@@ -108,7 +124,7 @@ pub fn bounds(
 ) -> Result<[Option<Bound>; 2]> {
     let is_sliced = |one: &Expr| columns([one]).iter().any(|at| sliced.contains(at));
     let mut all = Vec::new();
-    for one in conjuncts(condition).iter().filter(|one| one.is_deterministic() && !is_sliced(one)) {
+    for one in consequences(condition).iter().filter(|one| one.is_deterministic() && !is_sliced(one)) {
         let plain = |first: Inequality| Implied {
             tie_breaker: first.tie_breaker(one, left_width).map(Implied::of).map(Box::new),
             ..Implied::of(first)
@@ -156,10 +172,21 @@ impl Bound {
     fn adjusted(&self, side: usize, rows: &ChangeBatch) -> Option<ArrayRef> {
         let (program, ty) = &self.programs[side];
         // No operand reads the clock.
-        let values = program.run(rows, 0).ok()?.columns()[0].clone();
+        let results = program.run(rows, 0).ok()?;
+        let values = results.columns()[0].clone();
         let slack = match self.adjustment {
             Adjustment::Slack(slack) => slack,
-            Adjustment::Open(_) => 0.0,
+            Adjustment::Tolerance(own, slack) if own == side => {
+                let (values, limits) =
+                    (doubles(&values, ty)?, doubles(&results.columns()[1], &Type::Double)?);
+                let sign = if side == self.larger { 1.0 } else { -1.0 };
+                let moved = |(value, limit): (Option<f64>, Option<f64>)| {
+                    let moved = widened(sign * value?, slack.of(limit?));
+                    Some(sign * if moved.is_nan() { f64::INFINITY } else { moved })
+                };
+                return Some(Arc::new(Float64Array::from_iter(values.iter().zip(&limits).map(moved))));
+            }
+            Adjustment::Tolerance(..) | Adjustment::Open(_) => 0.0,
             Adjustment::Prefix { side: own, is_pattern } if own == side => {
                 return limits_of_prefixes(&values, is_pattern, side == self.larger);
             }
@@ -167,12 +194,15 @@ impl Bound {
             _ => return Some(values),
         };
         let values = doubles(&values, ty)?;
-        // The margins cover the rounding of doubles here, and that of a difference of floats in the query.
-        let widened = |value: f64| value + slack + slack.abs() * 1e-6 + value.abs() * 1e-14;
-        let values = if side == self.larger { values.unary(widened) } else { values };
+        let values = if side == self.larger { values.unary(|value| widened(value, slack)) } else { values };
         let Adjustment::Open(end) = self.adjustment else { return Some(Arc::new(values)) };
         Some(Arc::new(Float64Array::from_iter_values(values.iter().map(|value| value.unwrap_or(end)))))
     }
+}
+
+/// The margins cover the rounding of doubles here, and that of a difference of floats in the query.
+fn widened(value: f64, slack: f64) -> f64 {
+    value + slack + slack.abs() * 1e-6 + value.abs() * 1e-14
 }
 
 /// The least text with each prefix, or bytes above all such texts.
@@ -221,59 +251,20 @@ fn number(constant: &Expr, zone: ZoneId) -> Option<f64> {
     doubles(&row.columns()[0], &Type::Double)?.iter().next()?.filter(|number| number.is_finite())
 }
 
-/// The slack covers the rounding of a cast to a double.
-fn before_casts(value: &Expr) -> &Expr {
-    without_casts(value, |from, to| widens(from, to) || from.is_numeric() && *to == Type::Double)
-}
-
-/// For `one - other <= most`: both operands, and how much larger `one` can be.
-fn difference(value: &Expr, most: f64) -> Option<([Expr; 2], f64)> {
-    match before_casts(value).as_call()? {
-        ("-", [one, other]) if one.ty.is_numeric() && other.ty.is_numeric() => {
-            let ty = &before_casts(value).ty;
-            let is_rounded = match ty {
-                Type::Decimal(..) => scale_of(ty) < scale_of(&one.ty).max(scale_of(&other.ty)),
-                _ => *ty == Type::Float && one.ty != other.ty,
-            };
-            (!is_rounded).then(|| ([one.clone(), other.clone()], most))
-        }
-        ("TIMESTAMPDIFF", [unit, from, to]) => {
-            let unit_ms = fixed_unit_ms(unit)?;
-            let times = [to, from].map(|time| match time.ty {
-                Type::Date => time.clone().cast(&Type::Timestamp(3)).ok(),
-                _ => Some(time.clone()),
-            });
-            let [Some(to), Some(from)] = times else { return None };
-            let are_alike = matches!(
-                (&to.ty, &from.ty),
-                (Type::Timestamp(_), Type::Timestamp(_)) | (Type::TimestampLtz(_), Type::TimestampLtz(_))
-            );
-            // It counts whole units.
-            are_alike.then_some(([to, from], (most + 1.0) * unit_ms))
-        }
-        _ => None,
-    }
-}
-
-/// What a limit on a difference of the sides implies, such as `ABS(a.x - b.x) < 5`.
+/// What a limit on a difference of the sides implies. The limit is a constant, or a value of one side.
 fn distances(condition: &Expr, left_width: usize, zone: ZoneId) -> Vec<Implied> {
-    let swapped = |([one, other], slack): ([Expr; 2], f64)| ([other, one], slack);
-    let mut limits = Vec::new();
-    for (small, large, _) in inequalities(condition) {
-        match (number(small, zone), number(large, zone), before_casts(small).as_call()) {
-            (_, Some(most), Some(("ABS", [value]))) => {
-                limits.extend(difference(value, most).into_iter().flat_map(|one| [one.clone(), swapped(one)]))
-            }
-            (_, Some(most), _) => limits.extend(difference(small, most)),
-            (Some(least), ..) => limits.extend(difference(large, -least).map(swapped)),
-            _ => {}
-        }
-    }
-    let implied = |([small, large], slack): ([Expr; 2], f64)| {
+    let implied = |(([small, large], slack), limit): (([Expr; 2], Slack), &Expr)| {
         let (operands, larger) = opposed(&small, &large, left_width)?;
-        Some(Implied::new(operands, larger, Adjustment::Slack(slack)))
+        if let Some(limit) = number(limit, zone) {
+            return Some(Implied::new(operands, larger, Adjustment::Slack(slack.of(limit))));
+        }
+        let (side, limit) = of_one_side(limit, left_width)?;
+        Some(Implied {
+            limit: Some(limit),
+            ..Implied::new(operands, larger, Adjustment::Tolerance(side, slack))
+        })
     };
-    limits.into_iter().filter_map(implied).collect()
+    excesses(condition, &|constant| number(constant, zone)).into_iter().filter_map(implied).collect()
 }
 
 /// What a range without an end implies, such as `a.ts < b.valid_to OR b.valid_to IS NULL`.
