@@ -58,6 +58,8 @@ fn changing_rows_find_their_partners_in_each_branch() {
         "(a.x = b.x OR b.y IS NULL) AND (a.s IS NOT DISTINCT FROM b.s OR a.y = b.y) AND a.x <> b.y",
         "a.s = b.s AND a.x < b.x AND a.y IN (b.y, b.x + 1)",
         "a.y = COALESCE(b.y, a.y) AND b.x > 3",
+        "ARRAY_CONTAINS(CASE WHEN a.x > 5 THEN ARRAY[a.x, a.y, a.x] END, NULLIF(b.y, 2))",
+        "a.x = b.x OR a.s = b.s AND ARRAY_CONTAINS(SPLIT(b.s || ',7', ','), CAST(a.y AS STRING))",
         // Doubles are no keys, so the second branch has none.
         "a.x = b.x OR CAST(a.y AS DOUBLE) = CAST(b.y AS DOUBLE) AND a.s = '3'",
     ];

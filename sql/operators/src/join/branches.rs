@@ -2,6 +2,8 @@
 
 use std::hash::BuildHasher;
 
+use arrow_array::cast::AsArray;
+use arrow_buffer::{BooleanBuffer, OffsetBuffer};
 use hashbrown::DefaultHashBuilder;
 
 use flott_dataflow::columnar::ChangeBatch;
@@ -9,25 +11,53 @@ use flott_dataflow::columnar::ChangeBatch;
 use super::pairs::{Branch, Condition};
 use crate::row::Encoder;
 
-/// For each row and then each branch, the lowest and the highest point at which it can meet a partner. They are the same,
-/// unless the branch cannot be computed.
-pub fn points(
+struct Encoded {
+    passes: BooleanBuffer,
+    keys: Encoder,
+    elements: Option<(OffsetBuffer<i32>, Encoder)>,
+}
+
+impl Encoded {
+    fn of(Branch { passes, keys, array }: Branch) -> Option<Self> {
+        let elements = match &array {
+            Some(array) => Some(array.as_list_opt::<i32>()?),
+            None => None,
+        };
+        let elements = elements.map(|list| (list.offsets().clone(), Encoder::of_keys([list.values()])));
+        Some(Encoded { passes, keys: Encoder::of_keys(&keys), elements })
+    }
+}
+
+/// Visits the rows in order, with the lowest and the highest of each point at which they can meet a partner. Those are the same,
+/// unless a branch cannot be computed.
+pub fn visit_points(
     condition: &dyn Condition,
     (side, rows): (usize, &ChangeBatch),
     hasher: &DefaultHashBuilder,
-) -> Vec<Option<[i128; 2]>> {
-    let (count, mut key) = (condition.branch_count(), Vec::new());
-    let mut all = vec![None; rows.len() * count];
-    for number in 0..count {
-        let point = |hash: u64| (number as i128) << u64::BITS | i128::from(hash);
-        let Some(Branch { passes, keys }) = condition.branch(number, side, rows) else {
-            all.iter_mut().skip(number).step_by(count).for_each(|any| *any = Some([0, u64::MAX].map(point)));
-            continue;
-        };
-        let encoder = Encoder::of_keys(&keys);
-        for row in passes.set_indices() {
-            all[row * count + number] = Some([point(hasher.hash_one(encoder.row(row, &mut key))); 2]);
+    mut visit: impl FnMut(usize, [i128; 2]),
+) {
+    let encoded = |number| Encoded::of(condition.branch(number, side, rows)?);
+    let (branches, mut key) = (Vec::from_iter((0..condition.branch_count()).map(encoded)), Vec::new());
+    for row in 0..rows.len() {
+        for (number, branch) in branches.iter().enumerate() {
+            let point = |hash: u64| (number as i128) << u64::BITS | i128::from(hash);
+            let Some(Encoded { passes, keys, elements }) = branch else {
+                visit(row, [0, u64::MAX].map(point));
+                continue;
+            };
+            if !passes.value(row) {
+                continue;
+            }
+            let before = keys.row(row, &mut key).len();
+            let Some((offsets, elements)) = elements else {
+                visit(row, [point(hasher.hash_one(&key)); 2]);
+                continue;
+            };
+            for element in offsets[row] as usize..offsets[row + 1] as usize {
+                key.truncate(before);
+                elements.put(element, &mut key);
+                visit(row, [point(hasher.hash_one(&key)); 2]);
+            }
         }
     }
-    all
 }

@@ -36,6 +36,8 @@ pub fn has_null(column: &ArrayRef, null_keys: Option<NullBuffer>) -> bool {
 pub struct Branch {
     pub passes: BooleanBuffer,
     pub keys: Vec<ArrayRef>,
+    /// Any of its elements may be the last key.
+    pub array: Option<ArrayRef>,
 }
 
 /// The part of a join condition that is not a key.

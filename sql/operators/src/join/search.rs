@@ -17,7 +17,7 @@ use flott_dataflow::memory::Lease;
 use flott_schema::Result;
 
 use super::bounds::{Bounds, Disk, Entry, Target, WHOLE};
-use super::branches::points;
+use super::branches::visit_points;
 use super::changes::Change;
 use super::meeting::Run;
 use super::pairs::Condition;
@@ -109,21 +109,24 @@ pub struct Visits {
     pub next: Vec<(Wanted, Vec<Change>)>,
 }
 
-/// What the rows of a batch search for. Each has one item, or one for each branch of an `OR`.
+/// What the rows of a batch search for.
 #[derive(Default)]
 pub struct RowLimits {
     all: Vec<Limits>,
-    each: usize,
+    /// Where each row's begin, and where the last end. It is empty until they are computed.
+    starts: Vec<usize>,
 }
 
 impl RowLimits {
     fn of(&self, row: u32) -> &[Limits] {
-        &self.all[row as usize * self.each..][..self.each]
+        &self.all[self.starts[row as usize]..self.starts[row as usize + 1]]
     }
 
     /// For a row that needs no more partners.
     pub fn close(&mut self, row: u32) {
-        self.all[row as usize * self.each..][..self.each].fill(None);
+        if let Some(&[start, end]) = self.starts.get(row as usize..row as usize + 2) {
+            self.all[start..end].fill(None);
+        }
     }
 }
 
@@ -218,7 +221,7 @@ impl Search {
         if index.scans == SCANS_MAX {
             index.bounds.add(returned);
             self.update(&mut index, stored, (key, list))?;
-            if limits.all.is_empty() {
+            if limits.starts.is_empty() {
                 *limits = self.limits(batch);
             }
             visits = Some(find(&mut index, list, (changes, wanted), limits)?);
@@ -230,13 +233,18 @@ impl Search {
     }
 
     fn limits(&self, batch: &ChangeBatch) -> RowLimits {
-        let (side, each) = (1 - self.side, self.condition.branch_count());
-        if each == 0 {
+        let side = 1 - self.side;
+        if !self.has_branches() {
             let all = limits_of(&self.condition.operands_for(self.side, side, batch), batch.len());
-            return RowLimits { all, each: 1 };
+            return RowLimits { all, starts: Vec::from_iter(0..=batch.len()) };
         }
-        let all = points(&*self.condition, (side, batch), &self.hasher);
-        RowLimits { all: all.into_iter().map(|point| point.map(|[low, high]| [high, low])).collect(), each }
+        let RowLimits { mut all, mut starts } = RowLimits::default();
+        visit_points(&*self.condition, (side, batch), &self.hasher, |row, [low, high]| {
+            starts.resize(row + 1, all.len());
+            all.push(Some([high, low]));
+        });
+        starts.resize(batch.len() + 1, all.len());
+        RowLimits { all, starts }
     }
 
     /// The entries of a list that still name a row without a match.
@@ -347,12 +355,10 @@ impl Search {
         let rows = self.decoded.finish()?;
         self.decoded.store_matches(stored, &rows.matches)?;
         let rows = ChangeBatch::new(targets.len(), rows.columns)?;
-        let each = self.condition.branch_count();
-        if each > 0 {
-            let all = points(&*self.condition, (self.side, &rows), &self.hasher);
-            to.extend(
-                all.into_iter().enumerate().filter_map(|(at, point)| Some((point?, targets[at / each]))),
-            );
+        if self.has_branches() {
+            visit_points(&*self.condition, (self.side, &rows), &self.hasher, |row, point| {
+                to.push((point, targets[row]))
+            });
             return Ok(());
         }
         let bounds = bounds_of(&self.condition.operands_for(self.side, self.side, &rows));

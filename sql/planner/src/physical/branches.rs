@@ -1,4 +1,5 @@
-//! Finds the branches of the `OR`s by which a join of streams searches, if no rule has split it.
+//! Finds the branches of the `OR`s by which a join of streams searches, if no rule has split it. `ARRAY_CONTAINS` is such a
+//! branch, also by itself.
 //!
 //! The condition still tests each pair that is found, so a branch may leave out some of its conjuncts.
 
@@ -9,7 +10,7 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
 use flott_schema::Result;
 use flott_table::join::Branch;
-use flott_types::ZoneId;
+use flott_types::{Type, ZoneId};
 
 use super::bounds::opposed;
 use crate::exprs::{ExprExt, all_of, conjuncts, is_exact, is_safe, predicate};
@@ -23,6 +24,8 @@ const BRANCHES_MAX: usize = 8;
 struct Demands {
     tests: [Vec<Expr>; 2],
     keys: [Vec<Expr>; 2],
+    /// The side that has an array, and for each side that array or the value that it must contain.
+    contained: Option<(usize, [Expr; 2])>,
 }
 
 impl Demands {
@@ -40,37 +43,59 @@ impl Demands {
                         .extend((name == "=").then(|| predicate("IS NOT NULL", vec![key.clone()])));
                     self.keys[side].push(key);
                 }
+            } else if self.contained.is_none() {
+                self.contained = contained(&one, left_width);
             }
         }
         self
     }
 
     fn has_key(&self) -> bool {
-        !self.keys[0].is_empty()
+        !self.keys[0].is_empty() || self.contained.is_some()
     }
 
     fn compiled(&self, zone: ZoneId) -> Result<BranchPrograms> {
         let program = |side: usize| {
             let passes = all_of(&self.tests[side]).unwrap_or_else(|| Expr::boolean(true));
-            Program::new(None, &[&[passes], &self.keys[side][..]].concat(), zone)
+            let last = self.contained.iter().map(|(_, both)| both[side].clone());
+            Program::new(
+                None,
+                &Vec::from_iter([passes].into_iter().chain(self.keys[side].clone()).chain(last)),
+                zone,
+            )
         };
-        Ok(BranchPrograms([program(0)?, program(1)?]))
+        Ok(BranchPrograms {
+            sides: [program(0)?, program(1)?],
+            array_side: self.contained.as_ref().map(|one| one.0),
+        })
     }
 }
 
-/// For each side: whether a row passes, and then its keys.
-pub struct BranchPrograms([Program; 2]);
+fn contained(condition: &Expr, left_width: usize) -> Option<(usize, [Expr; 2])> {
+    let ("ARRAY_CONTAINS", [array, value]) = condition.as_call()? else { return None };
+    let fits =
+        is_exact(&value.ty) && matches!(&array.ty, Type::Array(item) if item.arrow() == value.ty.arrow());
+    opposed(value, array, left_width).filter(|_| fits).map(|(both, side)| (side, both))
+}
+
+pub struct BranchPrograms {
+    /// Whether a row passes, and then its keys.
+    sides: [Program; 2],
+    /// The side whose last key is an array.
+    array_side: Option<usize>,
+}
 
 impl BranchPrograms {
     /// `None` if it fails for a row. The pairs then decide whether the query does.
     pub fn run(&self, side: usize, rows: &ChangeBatch) -> Option<Branch> {
         // No branch reads the clock.
-        let values = self.0[side].run(rows, 0).ok()?;
+        let values = self.sides[side].run(rows, 0).ok()?;
         let (passes, keys) = values.columns().split_first()?;
         let passes = passes.as_boolean_opt()?;
         let passes =
             passes.nulls().map_or_else(|| passes.values().clone(), |nulls| passes.values() & nulls.inner());
-        Some(Branch { passes, keys: keys.to_vec() })
+        let mut keys = keys.to_vec();
+        Some(Branch { passes, array: keys.pop_if(|_| self.array_side == Some(side)), keys })
     }
 }
 
@@ -79,7 +104,10 @@ fn demands(condition: &Expr, left_width: usize, needs_keys: bool) -> Option<Vec<
     let narrows =
         |one: &Demands| one.has_key() || !needs_keys && one.tests.iter().any(|tests| !tests.is_empty());
     let mut all = vec![Demands::default()];
-    for choices in conjuncts(condition).iter().filter_map(|one| alternatives(one, left_width)) {
+    let choices_of = |one: &Expr| {
+        contained(one, left_width).map_or_else(|| alternatives(one, left_width), |_| Some(vec![one.clone()]))
+    };
+    for choices in conjuncts(condition).iter().filter_map(choices_of) {
         let combined = |known: &Demands| {
             Vec::from_iter(choices.iter().map(|choice| known.clone().and(choice, left_width)))
         };
@@ -91,7 +119,7 @@ fn demands(condition: &Expr, left_width: usize, needs_keys: bool) -> Option<Vec<
             all = all.iter().flat_map(combined).collect();
         }
     }
-    (all.len() > 1).then_some(all)
+    all.iter().any(Demands::has_key).then_some(all)
 }
 
 /// Whether a search finds the partners of each row by equalities.
