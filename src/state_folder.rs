@@ -81,7 +81,7 @@ impl StateFolder {
             }
         }
         // A resumed job goes on counting, and its first checkpoint shares no file with earlier jobs.
-        let has_finished = finish::is_inherited(&self.path).map_err(failed)?;
+        let has_finished = finish::is_marked(&self.path).map_err(failed)?;
         let newest = checkpoints.into_iter().max().map(|(_, path)| path).filter(|_| !has_finished);
         let is_needed = |job: &&PathBuf| newest.as_ref().is_some_and(|newest| newest.starts_with(job));
         jobs.iter().filter(|job| !is_needed(job)).try_for_each(std::fs::remove_dir_all).map_err(failed)?;
@@ -100,7 +100,14 @@ impl StateFolder {
 
     /// Lets the next command start a finished job over. Call it just before the process exits.
     pub fn close(self) -> Result<()> {
-        finish::forget(&self.path).map_err(|error| Error::io(self.path.display(), error))
+        let failed = |error| Error::io(self.path.display(), error);
+        if finish::is_marked(&self.path).map_err(failed)? {
+            // The job has deleted the checkpoint that it resumed from, but not the older ones beside that.
+            jobs(&self.path)
+                .and_then(|jobs| jobs.iter().try_for_each(std::fs::remove_dir_all))
+                .map_err(failed)?;
+        }
+        finish::forget(&self.path).map_err(failed)
     }
 }
 

@@ -22,7 +22,12 @@ pub fn inherit(folder: &Path) -> io::Result<()> {
     existed(std::fs::rename(folder.join(FINISHED), folder.join(INHERITED))).map(drop)
 }
 
-pub fn is_inherited(folder: &Path) -> io::Result<bool> {
+/// Whether the last job has finished, under this command or a killed one.
+pub fn is_marked(folder: &Path) -> io::Result<bool> {
+    Ok(folder.join(FINISHED).try_exists()? || is_inherited(folder)?)
+}
+
+fn is_inherited(folder: &Path) -> io::Result<bool> {
     folder.join(INHERITED).try_exists()
 }
 

@@ -1,7 +1,8 @@
 //! `--state` around the end of a bounded job.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use super::scripts::ENDLESS;
 use super::sql;
@@ -37,6 +38,38 @@ fn a_finished_job_starts_over_only_if_its_command_was_not_killed() {
     assert!(ended.stderr.contains("had finished before its command was killed"), "{}", ended.stderr);
     run(&mut command(&[])).succeeded();
     assert_eq!(rows_in(folder.path()), 2);
+}
+
+#[test]
+fn a_resumed_job_that_finishes_leaves_no_older_checkpoint_to_resume_from() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = "SET 'execution.checkpointing.interval' = '50 ms'; SET 'execution.checkpointing.num-retained' = '3';
+        CREATE TABLE t (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence', 'fields.n.start' = '1',
+          'fields.n.end' = '200', 'rows-per-second' = '${RATE}');
+        CREATE TABLE o (n INT) WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'csv');
+        INSERT INTO o SELECT n FROM t";
+    let command = |rate: &str| {
+        let mut command = sql(&["--state", "state", "-p", "1", "-e", &script.replace("${RATE}", rate)]);
+        command.current_dir(&folder);
+        command
+    };
+    let checkpoints = || {
+        let inside =
+            |path: PathBuf| fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+        let all = inside(folder.path().join("state/flott-state")).flat_map(inside);
+        all.filter(|path| path.join("_metadata").exists()).count()
+    };
+    let (killed, deadline) = (Started::new(&mut command("1")), Instant::now() + Duration::from_secs(120));
+    while checkpoints() < 3 {
+        assert!(Instant::now() < deadline, "the job takes no checkpoints");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    killed.signal(libc::SIGKILL);
+    killed.wait();
+    for rows in [200, 400] {
+        run(&mut command("100000")).succeeded();
+        assert_eq!((rows_in(folder.path()), checkpoints()), (rows, 0));
+    }
 }
 
 #[test]
