@@ -11,7 +11,6 @@ use std::rc::Rc;
 use hashbrown::DefaultHashBuilder;
 
 use flott_dataflow::context::OperatorContext;
-use flott_dataflow::memory::Lease;
 use flott_dataflow::state::OrderedRows;
 use flott_schema::Result;
 
@@ -30,9 +29,8 @@ const CONTENTS_BYTES: RangeInclusive<usize> =
     if cfg!(test) { 2 << 10..=128 << 10 } else { 256 << 10..=8 << 20 };
 /// What a local chunk takes besides its contents.
 const LOCAL_BYTES: usize = 96;
-/// Local chunks may take so much whatever the pool allows. They report to it in steps.
-const FREE_BYTES: usize = if cfg!(test) { 4 << 10 } else { 2 << 20 };
-const STEP_BYTES: usize = FREE_BYTES / 16;
+/// Local chunks may take so much more. They have no lease, which would displace the blocks of a long hopping window.
+const INDEX_BYTES: usize = if cfg!(test) { 4 << 10 } else { 4 << 20 };
 /// One seek makes at least so much local.
 const READAHEAD_BYTES: usize = if cfg!(test) { 256 } else { 64 << 10 };
 const FIRST: Position = (i64::MIN, i64::MIN);
@@ -70,28 +68,13 @@ struct Room {
     hasher: DefaultHashBuilder,
     memory_bytes: usize,
     contents_bytes_max: usize,
-    /// The last report to the pool, and its answer.
-    reported_bytes: usize,
     memory_bytes_max: usize,
-    lease: Option<Lease>,
-    ctx: OperatorContext,
     file_bytes_max: usize,
 }
 
 impl Room {
     fn is_free(&self) -> bool {
         self.memory_bytes < self.memory_bytes_max && self.disk.bytes() < self.file_bytes_max
-    }
-
-    fn report(&mut self) {
-        if self.memory_bytes.abs_diff(self.reported_bytes) < STEP_BYTES {
-            return;
-        }
-        self.reported_bytes = self.memory_bytes;
-        let leased = (self.memory_bytes + 2 * STEP_BYTES).saturating_sub(FREE_BYTES);
-        self.lease = (leased > 0).then(|| self.lease.take().unwrap_or_else(|| self.ctx.lease()));
-        self.memory_bytes_max =
-            FREE_BYTES.saturating_add(self.lease.as_ref().map_or(0, |lease| lease.hold(leased)));
     }
 
     /// `None` if there is no room.
@@ -101,7 +84,6 @@ impl Room {
         }
         let stays = chunk.len() <= SMALL_BYTES || self.memory_bytes + chunk.len() <= self.contents_bytes_max;
         self.memory_bytes += LOCAL_BYTES + if stays { chunk.len() } else { 0 };
-        self.report();
         if stays {
             return Ok(Some(Contents::Memory(chunk.into())));
         }
@@ -128,7 +110,6 @@ impl Room {
     fn free(&mut self, contents: Contents) {
         self.memory_bytes -=
             LOCAL_BYTES + if let Contents::Memory(chunk) = contents { chunk.len() } else { 0 };
-        self.report();
     }
 }
 
@@ -157,10 +138,7 @@ impl Store {
                 hasher: DefaultHashBuilder::default(),
                 memory_bytes: 0,
                 contents_bytes_max: budget.map_or(0, share),
-                reported_bytes: 0,
-                memory_bytes_max: budget.map_or(0, |_| FREE_BYTES),
-                lease: None,
-                ctx: ctx.clone(),
+                memory_bytes_max: budget.map_or(0, |bytes| share(bytes) + INDEX_BYTES),
                 file_bytes_max: budget.map_or(0, spill_file_bytes),
             },
             has_checkpoints: ctx.task.snapshots.last_commit_waits(),
