@@ -7,7 +7,7 @@ import io
 import marshal
 import pickle
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields, is_dataclass
 from datetime import date, datetime, timezone
 from decimal import Decimal
@@ -80,13 +80,15 @@ def copied(value: Any) -> Any:
     return value if is_immutable else pickle.loads(checked(value, "a row"))
 
 
-@lru_cache(maxsize=256)
-def field_names(kind: type) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
+def read_field_names(kind: type) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
     """All fields of a dataclass that has no `__eq__` of its own, and those that it compares."""
     code = getattr(kind.__eq__, "__code__", None) if is_dataclass(kind) else None
     if not code or code.co_filename != "<string>":
         return None
     return tuple(field.name for field in fields(kind)), tuple(field.name for field in fields(kind) if field.compare)
+
+
+field_names: Callable[[type], tuple[tuple[str, ...], tuple[str, ...]] | None] = lru_cache(maxsize=256)(read_field_names)
 
 
 def compared_fields(key: Any) -> dict[str, Any] | None:
