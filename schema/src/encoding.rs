@@ -14,6 +14,22 @@ pub fn write_hex(bytes: &[u8], out: &mut String) {
     out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
 }
 
+/// The bytes of pairs of digits in either case.
+pub fn unhex(text: &str) -> Option<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(text.len() / 2);
+    read_hex(text.as_bytes(), &mut bytes).map(|()| bytes)
+}
+
+/// Appends what [`unhex`] returns.
+#[inline]
+pub fn read_hex(text: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    for pair in text.chunks(2) {
+        let digit = |at: usize| char::from(*pair.get(at)?).to_digit(16);
+        out.push((digit(0)? * 16 + digit(1)?) as u8);
+    }
+    Some(())
+}
+
 /// Reads what [`write_varint`] wrote. `None` if the bytes end early, or after ten of them.
 #[inline]
 pub fn read_varint(mut next_byte: impl FnMut() -> Option<u8>) -> Option<u64> {

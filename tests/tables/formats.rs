@@ -207,6 +207,63 @@ fn the_types_in_a_message_tell_how_its_values_are_written() {
 }
 
 #[test]
+fn debeziums_hexadecimal_bytes_are_read_or_refused() {
+    let folder = tempdir().unwrap();
+    let read = |option: &str, values: &[&str]| {
+        let lines =
+            Vec::from_iter(values.iter().map(|value| format!(r#"{{"op":"c","after":{{"v":{value}}}}}"#)));
+        Table::file(folder.path(), "debezium-json", &[("v", Type::Bytes)], lines.join("\n"))
+            .with(option)
+            .read()
+    };
+    let (hex, base64) = (["null", r#""""#, r#""c0a80001""#], ["null", r#""""#, r#""wKgAAQ==""#]);
+    assert_fails(read("", &hex), "'debezium-json.binary.handling.mode'");
+    assert_eq!(read("debezium-json.binary.handling.mode=hex", &hex).unwrap(), read("", &base64).unwrap());
+    assert_fails(read("debezium-json.binary.handling.mode=hex", &base64), "wKgAAQ");
+    // The first value has shown the mode.
+    let stated = read("debezium-json.binary.handling.mode=bytes", &[hex[2]]).unwrap();
+    assert_eq!(read("", &[base64[2], hex[2]]).unwrap()[1..], stated);
+}
+
+#[test]
+fn maxwells_update_without_a_long_value_is_refused() {
+    let read = |insert: &str| {
+        let update = r#"{"type":"update","data":{"id":1,"n":2},"old":{"n":1}}"#;
+        changes_of(
+            "maxwell-json",
+            Type::String,
+            &[r#"{"type":"insert","data":{"id":1,"v":"long"}}"#, insert, update],
+        )
+    };
+    assert_fails(read(r#"{"type":"insert","data":{"id":2,"v":null}}"#), "the update lacks `v`");
+    // This writer leaves out nulls.
+    assert_eq!(read(r#"{"type":"insert","data":{"id":2}}"#).unwrap().len(), 4);
+}
+
+#[test]
+fn a_renamed_table_is_refused_unless_a_migration_tool_swaps_it() {
+    let folder = tempdir().unwrap();
+    let canal = |kind: &str, table: &str, sql: &str| {
+        let message =
+            format!(r#"{{"type":"{kind}","database":"shop","table":"{table}","data":null,"sql":"{sql}"}}"#);
+        Table::file(folder.path(), "canal-json", &PAIR, message)
+            .with("canal-json.database.include=shop canal-json.table.include=t")
+            .read()
+    };
+    assert_fails(canal("RENAME", "t_2026", "RENAME TABLE t TO t_2026, fresh TO t"), "dropped or renamed");
+    assert_fails(canal("ERASE", "u", "DROP TABLE `u`,`t`"), "dropped or renamed");
+    assert_eq!(canal("RENAME", "_t_del", "rename table t to _t_del, _t_gho to t").unwrap(), [""; 0]);
+    assert_eq!(canal("RENAME", "v", "RENAME TABLE u TO v, other.t TO w").unwrap(), [""; 0]);
+    let maxwell = |from: &str, to: &str| {
+        let message =
+            format!(r#"{{"type":"table-alter","old":{{"table":"{from}"}},"def":{{"table":"{to}"}}}}"#);
+        changes_of("maxwell-json", Type::Int, &[&message])
+    };
+    assert_fails(maxwell("t", "t_2026"), "dropped or renamed");
+    assert_eq!([maxwell("t", "_t_old").unwrap(), maxwell("_t_new", "t").unwrap()], [[""; 0]; 2]);
+}
+
+#[test]
 fn canals_removed_partition_is_refused() {
     let altered = |sql: &str| {
         changes_of("canal-json", Type::Int, &[&format!(r#"{{"type":"ALTER","data":null,"sql":"{sql}"}}"#)])

@@ -6,6 +6,7 @@ use flott_schema::Result;
 
 use super::event::{Event, Partial, TableText, text, time, unknown};
 use super::members::Shortcut;
+use super::statements::{Named, disturbed};
 use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
@@ -15,7 +16,9 @@ pub fn read<'a>(message: &'a str, shortcut: &mut impl Shortcut) -> Result<Option
     let names = ["data", "old", "type", "database", "table", "es", "ts", "mysqlType", "sql"];
     let [data, old, kind, database, table, changed, written, types, sql] = shortcut.fields(message, names)?;
     let kind = text(kind)?;
-    let is_drop = kind == "ERASE" || kind == "ALTER" && removes_partition(&text(sql)?);
+    // The message names only the statement's first table, and a rename's new name.
+    let disturbed = if matches!(data, None | Some("[]")) { disturbed(&text(sql)?) } else { Vec::new() };
+    let is_drop = kind == "ERASE" || !disturbed.is_empty();
     let (operation, before, after) = match &*kind {
         "INSERT" | "insert" => (Operation::Insert, None, data),
         "UPDATE" | "update" => (Operation::Update, old, data),
@@ -28,9 +31,16 @@ pub fn read<'a>(message: &'a str, shortcut: &mut impl Shortcut) -> Result<Option
         other => return Err(unknown("type", other, "Canal")),
     };
     let table = TableText { database: text(database)?, name: text(table)?, ..TableText::default() };
+    let named = |(database, name): Named| TableText {
+        database: database.map_or_else(|| table.database.clone(), Into::into),
+        name: name.into(),
+        ..TableText::default()
+    };
+    let other_tables = disturbed.into_iter().map(named).collect();
     let time_ms = time(changed).or(time(written));
     Ok(Some(Event {
         table,
+        other_tables,
         time_ms,
         partial: Partial::Before,
         is_drop,
@@ -39,14 +49,6 @@ pub fn read<'a>(message: &'a str, shortcut: &mut impl Shortcut) -> Result<Option
             .filter(|types| ["binary", "blob", "BINARY", "BLOB"].iter().any(|word| types.contains(word))),
         ..Event::new(message, operation, before, after)
     }))
-}
-
-/// Whether an `ALTER TABLE` removes rows, for which MySQL logs no deletes.
-fn removes_partition(statement: &str) -> bool {
-    let statement = statement.to_ascii_uppercase();
-    // Quoted names and comments of columns are not part of the statement.
-    let words = Vec::from_iter(statement.split(['\'', '`', '"']).step_by(2).flat_map(str::split_whitespace));
-    words.windows(2).any(|pair| matches!(pair, ["DROP" | "TRUNCATE" | "EXCHANGE", "PARTITION"]))
 }
 
 #[derive(Serialize)]

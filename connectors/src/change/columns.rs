@@ -31,6 +31,8 @@ pub enum Kind {
     Duration(u32),
     /// Bytes that are written as one character each, as Canal does.
     Latin1,
+    /// Bytes that are written as hexadecimal digits.
+    Hex,
 }
 
 /// The columns whose values do not reveal their type. An array has the kind of its items. The fields of a row
@@ -118,6 +120,9 @@ fn add_kinds(key: String, schema: &Value, columns: &mut Columns) {
         columns.insert(key, kind);
     } else if schema["type"] == "string" && matches!(columns.get(&key), Some(Kind::Decimal(_))) {
         // Its digits may look like Base64.
+        columns.remove(&key);
+    } else if schema["type"] == "bytes" && columns.get(&key) == Some(&Kind::Hex) {
+        // Debezium's mode does not apply to bits and shapes.
         columns.remove(&key);
     } else {
         for field in fields(schema) {

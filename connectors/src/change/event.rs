@@ -12,10 +12,12 @@ use crate::bad_record::Undecodable;
 pub struct Event<'a> {
     /// What happened.
     pub operation: Operation,
-    /// Whether the table or a partition was dropped rather than the table truncated.
+    /// Whether the table was dropped or renamed, or lost a partition, rather than truncated.
     pub is_drop: bool,
     /// Where it happened.
     pub table: TableText<'a>,
+    /// The other tables that such a statement names.
+    pub other_tables: Vec<TableText<'a>>,
     /// The time of the change in epoch milliseconds.
     pub time_ms: Option<i64>,
     /// The before images: an object, or a list of them.
@@ -38,8 +40,18 @@ impl<'a> Event<'a> {
         before: Option<&'a str>,
         after: Option<&'a str>,
     ) -> Self {
-        let (table, partial) = (TableText::default(), Partial::Neither);
-        Event { operation, is_drop: false, table, time_ms: None, before, after, partial, body, schema: None }
+        Event {
+            operation,
+            is_drop: false,
+            table: TableText::default(),
+            other_tables: Vec::new(),
+            time_ms: None,
+            before,
+            after,
+            partial: Partial::Neither,
+            body,
+            schema: None,
+        }
     }
 
     /// Calls `add` for each changed row, with its images before and after. A truncation has neither.

@@ -5,7 +5,8 @@ use serde::Serialize;
 use flott_schema::{Error, Result};
 
 use super::event::{Event, Partial, TableText, text, time, unknown};
-use super::members::Shortcut;
+use super::members::{Shortcut, fields};
+use super::statements::is_swap_of_tool;
 use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
@@ -15,7 +16,8 @@ pub fn read<'a>(message: &'a str, shortcut: &mut impl Shortcut) -> Result<Option
     let names = ["data", "old", "type", "database", "table", "ts"];
     let [data, old, kind, database, table, seconds] = shortcut.fields(message, names)?;
     let kind = text(kind)?;
-    let is_drop = matches!(&*kind, "table-drop" | "database-drop");
+    let is_drop =
+        matches!(&*kind, "table-drop" | "database-drop") || kind == "table-alter" && renames(message)?;
     let (operation, before, after) = match &*kind {
         "insert" | "INSERT" => (Operation::Insert, None, data),
         "bootstrap-insert" => (Operation::Snapshot, None, data),
@@ -36,6 +38,18 @@ pub fn read<'a>(message: &'a str, shortcut: &mut impl Shortcut) -> Result<Option
         is_drop,
         ..Event::new(message, operation, before, after)
     }))
+}
+
+/// Whether a `table-alter` gives its table another name. Maxwell writes one for each pair of a `RENAME TABLE`.
+#[cold]
+fn renames(message: &str) -> Result<bool, Undecodable> {
+    let name = |definition: Option<&str>| -> Result<[String; 2], Undecodable> {
+        let [database, table] = fields(definition.unwrap_or("{}"), ["database", "table"])?;
+        Ok([text(database)?.into(), text(table)?.into()])
+    };
+    let [old, new] = fields(message, ["old", "def"])?.map(name);
+    let (old, new) = (old?, new?);
+    Ok(old != new && !old[1].is_empty() && !new[1].is_empty() && !is_swap_of_tool(&old[1], &new[1]))
 }
 
 #[derive(Serialize)]

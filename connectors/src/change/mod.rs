@@ -16,6 +16,7 @@ mod members;
 mod messages;
 mod row;
 mod rows;
+mod statements;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -39,6 +40,7 @@ pub mod untyped {
     pub use super::event::{Event, NO_FIELD, missing};
     pub use super::members::{Shortcut, fields};
     pub use super::row::Row;
+    pub use super::statements::is_copy_of_tool;
     pub use super::tool::{Events, Tool};
     pub use super::value::Value;
 }

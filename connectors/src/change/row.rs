@@ -42,12 +42,12 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// Calls `each` with the name of each column that the row has.
-    pub fn each_name(self, mut each: impl FnMut(&str)) -> Result<(), String> {
+    /// Calls `each` with the name and the JSON text of each column that the row has.
+    pub fn each_member(self, mut each: impl FnMut(&str, &str)) -> Result<(), String> {
         for text in [Some(self.whole), self.changed].into_iter().flatten() {
             let mut members = Members::of_object(text).map_err(|why| why.0)?;
-            while let Some((name, _)) = members.next_field().map_err(|why| why.0)? {
-                each(&name);
+            while let Some((name, value)) = members.next_field().map_err(|why| why.0)? {
+                each(&name, value);
             }
         }
         Ok(())

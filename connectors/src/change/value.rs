@@ -13,6 +13,7 @@ use serde::de::{Deserializer, Error as _, IntoDeserializer, Visitor};
 use serde_json::Error;
 
 use flott_schema::calendar::date_text;
+use flott_schema::encoding::unhex;
 
 use super::bytes::{decimal_text, from_base64};
 use super::columns::Kind;
@@ -98,7 +99,7 @@ impl<'a> Value<'a> {
             Err(_) => self.plain(),
         };
         match self.kind {
-            Kind::Plain | Kind::IsoTimestamp | Kind::Duration(_) | Kind::Latin1 => self.plain(),
+            Kind::Plain | Kind::IsoTimestamp | Kind::Duration(_) | Kind::Latin1 | Kind::Hex => self.plain(),
             Kind::Decimal(_) | Kind::VariableDecimal => self.number_text(),
             Kind::Date => time(|days, _| date_text(days), 0),
             Kind::Time(digits) => time(time_text, digits),
@@ -111,6 +112,7 @@ impl<'a> Value<'a> {
         let text = self.plain().ok().filter(|_| self.raw.starts_with('"'))?;
         match self.kind {
             Kind::Latin1 => text.chars().map(|letter| u8::try_from(letter).ok()).collect(),
+            Kind::Hex => unhex(&text),
             _ => from_base64(&text),
         }
     }

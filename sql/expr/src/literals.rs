@@ -1,6 +1,7 @@
 //! The values and types of literals.
 
 use arrow_array::types::BinaryViewType;
+use flott_schema::encoding::read_hex;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{ast, to_type};
 use flott_types::Type;
@@ -8,7 +9,6 @@ use flott_types::text::{parse_date, parse_decimal, parse_time, parse_timestamp};
 
 use crate::Expr;
 use crate::columns::single;
-use crate::functions::encodings::read_hex;
 use crate::functions::times::{Unit, unit_name};
 use crate::typing::DIGITS_MAX;
 

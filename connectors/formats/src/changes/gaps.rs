@@ -28,6 +28,10 @@ pub struct Gaps {
     omits_nulls: bool,
     /// Whether each column has had a value. One that never had may be missing in the database.
     has_had_value: Vec<bool>,
+    /// Whether a row has had a null as a member, which shows that its writer leaves none out.
+    spells_nulls: bool,
+    /// The columns of bytes whose values might all have been hexadecimal digits so far.
+    pub(super) maybe_hex: Vec<usize>,
 }
 
 impl Gaps {
@@ -38,6 +42,8 @@ impl Gaps {
             key: (0..format.columns.len()).filter(|at| format.in_key[*at]).collect(),
             omits_nulls,
             has_had_value: vec![false; format.columns.len()],
+            spells_nulls: false,
+            maybe_hex: Vec::new(),
         })
     }
 
@@ -60,7 +66,41 @@ impl Gaps {
                 return false;
             }
         }
-        true
+        self.maybe_hex.iter().all(|at| [first, last].iter().all(|row| !rows.children[*at].has_value(*row)))
+    }
+
+    /// For the open row. Hexadecimal digits are also valid Base64, of other bytes.
+    pub fn check_base64(&mut self, rows: &Builder, image: Row<'_>) -> Result<(), String> {
+        let mut found = None;
+        if self.maybe_hex.iter().any(|at| rows.children[*at].has_value(rows.len())) {
+            image.each_member(|name, value| {
+                let Some(at) = self.maybe_hex.iter().position(|at| rows.names[*at] == name) else { return };
+                let Some(digits) = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
+                    return;
+                };
+                let is_hex = digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+                if !is_hex || digits.len() % 2 == 1 || !self.is_read(&rows.names[self.maybe_hex[at]]) {
+                    self.maybe_hex.remove(at);
+                } else if !matches!(digits.len(), 0 | 4) {
+                    // Of all groups of four letters in Base64, one in 256 has only such digits.
+                    found = Some(name.to_string());
+                }
+            })?;
+        }
+        found.map_or(Ok(()), |name| {
+            Err(format!(
+                "the bytes of `{name}` may be in hexadecimal or in Base64; set 'debezium-json.binary.handling.mode' \
+                 as in Debezium, to 'hex' or 'bytes'"
+            ))
+        })
+    }
+
+    /// For each open row of Maxwell. Whether the writer is known to leave out no nulls.
+    pub fn spells_nulls(&mut self, rows: &Builder, image: Row<'_>) -> Result<bool, String> {
+        if !self.spells_nulls && rows.children.iter().any(|column| is_null(column, rows.len())) {
+            Row { changed: None, ..image }.each_member(|_, value| self.spells_nulls |= value == "null")?;
+        }
+        Ok(self.spells_nulls)
     }
 
     /// For the open row, which is a new one.
@@ -81,7 +121,7 @@ impl Gaps {
             self.key.iter().filter(|at| is_null(&rows.children[**at], rows.len())).map(|at| &rows.names[*at])
         {
             let (mut is_there, mut similar) = (false, None);
-            image.each_name(|own| match own == name {
+            image.each_member(|own, _| match own == name {
                 true => is_there = true,
                 false if own.eq_ignore_ascii_case(name) => similar = Some(own.to_string()),
                 false => {}
@@ -104,17 +144,21 @@ impl Gaps {
         Ok(())
     }
 
-    /// For each open row of a tool that may leave out unchanged columns. With a `remedy`, that is an error.
+    /// For each open row of a tool that may leave out unchanged columns. That is an error for the columns of a `needed` type.
     pub fn check_columns(
         &mut self,
         rows: &Builder,
         image: Row<'_>,
-        remedy: Option<&str>,
+        needed: impl Fn(&Type) -> bool,
+        remedy: &str,
     ) -> Result<(), String> {
         let mut lost = Vec::new();
         for (at, column) in rows.children.iter().enumerate() {
             self.has_had_value[at] |= column.has_value(rows.len());
-            if remedy.is_some() && !self.omits_nulls && self.has_had_value[at] && is_null(column, rows.len())
+            if needed(&column.ty)
+                && !self.omits_nulls
+                && self.has_had_value[at]
+                && is_null(column, rows.len())
             {
                 lost.push(&rows.names[at]);
             }
@@ -122,14 +166,14 @@ impl Gaps {
         if !lost.is_empty() {
             // Members usually come in the order of the columns, so most are found at the end.
             lost.reverse();
-            image.each_name(|own| {
+            image.each_member(|own, _| {
                 if let Some(at) = lost.iter().rposition(|name| *name == own) {
                     lost.remove(at);
                 }
             })?;
         }
         let name = lost.iter().rfind(|name| self.is_read(name));
-        name.zip(remedy).map_or(Ok(()), |(name, remedy)| Err(format!("the update lacks `{name}`; {remedy}")))
+        name.map_or(Ok(()), |name| Err(format!("the update lacks `{name}`; {remedy}")))
     }
 }
 

@@ -58,15 +58,23 @@ pub struct Changes {
 impl Changes {
     pub fn new(tool: Tool, format: &Declared<'_>) -> Result<Self> {
         let (options, mut declared, mut filters) = (format.options, Columns::new(), [None, None]);
+        let mut gaps = Gaps::new(format, format.flag("encode.ignore-null-fields")?)?;
         match tool {
             Tool::Debezium => {
                 // Detected in each message.
                 format.flag("schema-include")?;
                 let modes = [("precise", true), ("string", false), ("double", false)];
-                if options.choice(&format.key("decimal.handling.mode"), &modes)? == Some(true) {
-                    for Column { name, ty } in &format.columns {
-                        add_binary_decimals(name.clone(), ty, &mut declared);
-                    }
+                let is_precise = options.choice(&format.key("decimal.handling.mode"), &modes)? == Some(true);
+                let modes = [("bytes", false), ("base64", false), ("base64-url-safe", false), ("hex", true)];
+                let is_hex = options.choice(&format.key("binary.handling.mode"), &modes)?;
+                let kind = |ty: &Type| match ty {
+                    Type::Decimal(_, scale) if is_precise => Some(Kind::Decimal((*scale).into())),
+                    Type::Bytes if is_hex == Some(true) => Some(Kind::Hex),
+                    _ => None,
+                };
+                for (at, Column { name, ty }) in format.columns.iter().enumerate() {
+                    add_kinds(name.clone(), ty, &kind, &mut declared);
+                    gaps.maybe_hex.extend((is_hex.is_none() && *ty == Type::Bytes).then_some(at));
                 }
             }
             Tool::Canal => {
@@ -99,7 +107,7 @@ impl Changes {
             json: super::json::declared(format)?,
             wanted: Vec::new(),
             finder: None,
-            gaps: Gaps::new(format, format.flag("encode.ignore-null-fields")?)?,
+            gaps,
             tool,
             events,
             zone: format.zone,
@@ -179,8 +187,11 @@ impl Changes {
         if let Some(envelope) = envelope {
             envelope.learn(message, event.schema, columns, rows);
         }
-        let mut names = filters.iter().zip([&event.table.database, &event.table.name]);
-        if names.any(|(filter, name)| filter.as_ref().is_some_and(|filter| !filter.is_match(name))) {
+        let is_included = std::iter::once(&event.table).chain(&event.other_tables).any(|table| {
+            let mut names = filters.iter().zip([&table.database, &table.name]);
+            names.all(|(filter, name)| filter.as_ref().is_none_or(|filter| filter.is_match(name)))
+        });
+        if !is_included {
             return Ok(());
         }
         let finder = finder.get_or_insert_with(|| Finder::new(wanted).into());
@@ -192,6 +203,7 @@ impl Changes {
                 values::read_row(json, *tool, row, &mut rows.row).map_err(Undecodable)?;
             }
             gaps.check_key(&rows.row, row).map_err(Undecodable)?;
+            gaps.check_base64(&rows.row, row).map_err(Undecodable)?;
             match (*tool, kind) {
                 // What a snapshot has read is in the table, whatever it looks like.
                 (Tool::Debezium, RowKind::Insert | RowKind::UpdateAfter)
@@ -202,12 +214,17 @@ impl Changes {
                 (Tool::GoldenGate, _) => {
                     let must_be_whole =
                         kind == RowKind::UpdateAfter || kind == RowKind::UpdateBefore && !*is_keyed;
-                    gaps.check_columns(&rows.row, row, must_be_whole.then_some(GOLDEN_GATE_REMEDY))
+                    gaps.check_columns(&rows.row, row, |_| must_be_whole, GOLDEN_GATE_REMEDY)
                 }
-                // With whole rows in the log, an update has `old`. A column that it lacks is then a null that was left out.
+                // With whole rows in the log, an update has `old`. With `NOBLOB` it has that too, but no unchanged long values.
                 (Tool::Maxwell, _) => {
-                    let must_be_whole = kind == RowKind::UpdateAfter && event.before.is_none();
-                    gaps.check_columns(&rows.row, row, must_be_whole.then_some(MAXWELL_REMEDY))
+                    let spells_nulls = gaps.spells_nulls(&rows.row, row).map_err(Undecodable)?;
+                    let needed = |ty: &Type| {
+                        kind == RowKind::UpdateAfter
+                            && (event.before.is_none()
+                                || spells_nulls && matches!(ty, Type::String | Type::Bytes))
+                    };
+                    gaps.check_columns(&rows.row, row, needed, MAXWELL_REMEDY)
                 }
                 _ => Ok(()),
             }
@@ -233,7 +250,7 @@ impl Changes {
             (Some(before), None) => add(RowKind::Delete, before),
             (None, None) => Err(Undecodable(format!(
                 "{}, and the change does not list its rows; to keep them and go on, set the format's 'ignore-parse-errors'",
-                if event.is_drop { "the table was dropped, or a partition removed" } else { "the table was truncated" }
+                if event.is_drop { "the table was dropped or renamed, or a partition removed" } else { "the table was truncated" }
             ))),
         });
         read.map_err(|why| why.0)
@@ -248,16 +265,15 @@ impl Changes {
     }
 }
 
-/// Declares the decimals in a column as bytes with their type's scale.
-fn add_binary_decimals(key: String, ty: &Type, columns: &mut Columns) {
+/// Declares how the values in a column are written.
+fn add_kinds(key: String, ty: &Type, kind: &impl Fn(&Type) -> Option<Kind>, columns: &mut Columns) {
     match ty {
-        Type::Decimal(_, scale) => _ = columns.insert(key, Kind::Decimal((*scale).into())),
-        Type::Array(item) => add_binary_decimals(key, item, columns),
-        Type::Map(_, value) => add_binary_decimals(nested(&key, ""), value, columns),
+        Type::Array(item) => add_kinds(key, item, kind, columns),
+        Type::Map(_, value) => add_kinds(nested(&key, ""), value, kind, columns),
         Type::Row(fields) => {
-            fields.iter().for_each(|field| add_binary_decimals(nested(&key, &field.name), &field.ty, columns))
+            fields.iter().for_each(|field| add_kinds(nested(&key, &field.name), &field.ty, kind, columns))
         }
-        _ => {}
+        _ => columns.extend(kind(ty).map(|kind| (key, kind))),
     }
 }
 

@@ -80,6 +80,7 @@ fn read(
         (_, Type::String) | (Some(b'n'), _) => false,
         (first, Type::Boolean) => matches!(first, Some(b'0' | b'1' | b'"')),
         _ if debezium.is_none() => false,
+        (Some(b'"'), Type::Bytes) => debezium.is_some_and(|(image, name)| image.kind(name) == Kind::Hex),
         (Some(b'['), Type::Array(_)) => return read_items(json, parser, column, debezium),
         (Some(b'{'), Type::Row(_) | Type::Map(..)) => match debezium {
             Some((image, name)) if !image.columns.is_empty() => {
@@ -148,6 +149,9 @@ fn convert(value: Value<'_>, column: &mut Builder) -> Option<Result<(), String>>
     if column.ty == Type::Boolean {
         column.word(value.boolean()?.into());
         return Some(Ok(()));
+    }
+    if column.ty == Type::Bytes {
+        return Some(value.bytes().map(|bytes| column.bytes(&bytes)).ok_or_else(|| column.misfit(raw)));
     }
     if column.ty.is_numeric() {
         (matches!(kind, Kind::Decimal(_)) || raw.starts_with('{')).then_some(())?;

@@ -229,9 +229,7 @@ pub fn initial_default(field: &Field) -> Result<Origin> {
     let ty = arrow_type(&field.kind, Nulls::Anywhere);
     let value = match field.kind {
         Kind::Uuid | Kind::Fixed(_) | Kind::Binary => {
-            let digits = text.replace('-', "");
-            let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-            let bytes = (0..digits.len()).step_by(2).map(byte).collect::<Option<_>>();
+            let bytes = flott_schema::encoding::unhex(&text.replace('-', ""));
             bytes.and_then(|bytes| array_of(&Datum::Bytes(bytes), &ty).ok())
         }
         _ if field.kind.is_nested() => None,

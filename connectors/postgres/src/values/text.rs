@@ -54,8 +54,6 @@ fn decode(kind: &Kind, value: &str, into: &mut Builder, context: &mut Context) -
 }
 
 fn from_hex(digits: &str, into: &mut Builder) -> Option<()> {
-    let digit = |digit: u8| char::from(digit).to_digit(16).map(|value| value as u8);
-    let byte = |[high, low]: &[u8; 2]| Some(digit(*high)? << 4 | digit(*low)?);
-    let bytes = digits.as_bytes().as_chunks().0.iter().map(byte).collect::<Option<Vec<u8>>>()?;
+    let bytes = flott_schema::encoding::unhex(digits)?;
     (into.ty == Type::Bytes).then(|| into.bytes(&bytes))
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
-use flott_schema::encoding::write_hex;
+use flott_schema::encoding::{read_hex, write_hex};
 use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
@@ -54,14 +54,6 @@ fn write_upper_hex(bytes: &[u8], out: &mut String) {
     let start = out.len();
     write_hex(bytes, out);
     out[start..].make_ascii_uppercase();
-}
-
-pub(crate) fn read_hex(text: &[u8], out: &mut Vec<u8>) -> Option<()> {
-    for pair in text.chunks(2) {
-        let digit = |at: usize| char::from(*pair.get(at)?).to_digit(16);
-        out.push((digit(0)? * 16 + digit(1)?) as u8);
-    }
-    Some(())
 }
 
 fn encode(call: &Call, write: impl Fn(&[u8], &mut String)) -> Output {
