@@ -62,6 +62,41 @@ fn the_primary_key_becomes_the_id_and_stays_data() {
 }
 
 #[test]
+fn a_text_key_finds_the_type_of_id_that_the_collection_has() {
+    let Some(db) = mongodb::database() else { return };
+    let ids = "
+        from bson import Binary
+        digits = lambda n: f'{n:024x}'
+        dashed = lambda n: f'00000000-0000-0000-0000-{n:012x}'
+        uuid = lambda n: Binary(n.to_bytes(16), 4)";
+    db.python(&format!(
+        "{ids}
+        db.other.insert_many([{{'_id': make(n), 'n': 0}} for make in (digits, uuid) for n in (1, 2)])
+        db.mixed.insert_many([{{'_id': id, 'n': 0}} for id in (digits(1), ObjectId(digits(2)), uuid(1), dashed(2))])
+        "
+    ));
+    let keys = (1..=3).flat_map(|n| [format!("{n:024x}"), format!("00000000-0000-0000-0000-{n:012x}")]);
+    let rows = Vec::from_iter(keys.map(|key| format!("('{key}', 1)"))).join(", ");
+    let write = |name| {
+        format!(
+            "CREATE TABLE {name} (_id STRING, n INT, {KEY}) WITH ({}); INSERT INTO {name} VALUES {rows};",
+            db.table(name)
+        )
+    };
+    run_sql(&["other", "mixed", "fresh"].map(write).concat()).succeeded();
+    db.python(&format!(
+        "{ids}
+        def check(name, *ids):
+            found = [*db[name].find()]
+            assert len(found) == 6 and all(db[name].find_one({{'_id': id, 'n': 1}}) for id in ids), found
+        check('other', *(make(n) for make in (digits, uuid) for n in (1, 2, 3)))
+        check('mixed', digits(1), ObjectId(digits(2)), ObjectId(digits(3)), uuid(1), dashed(2), dashed(3))
+        check('fresh', *(id for n in (1, 2, 3) for id in (ObjectId(digits(n)), dashed(n))))
+        "
+    ));
+}
+
+#[test]
 fn refused_rows_are_named_and_the_others_written() {
     let Some(db) = mongodb::database() else { return };
     db.python(

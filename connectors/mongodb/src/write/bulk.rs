@@ -8,9 +8,10 @@ use flott_connector_base::write::{Destination, Refused, WriteClient, is_delete};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::{Error, ErrorKind, Result};
 use mongodb::bson::spec::ElementType;
-use mongodb::bson::{RawBsonRef, RawDocument, RawDocumentBuf, doc, rawdoc};
+use mongodb::bson::{Bson, RawBsonRef, RawDocument, RawDocumentBuf, doc, rawdoc};
 
 use super::fence::await_earlier_writes;
+use super::id_types::IdTypes;
 use super::statements::{Layout, Statement};
 use crate::client::{Collection, Connection, Fault, Info, is_transient, list, malformed, set};
 use crate::values::{Out, shown};
@@ -88,13 +89,20 @@ impl Destination for Bulk {
                 listed => listed.is_ok_and(has_collation),
             };
         }
-        Ok(Box::new(Client { bulk, connection }))
+        let id_types = match bulk.layout.text_key() {
+            Some(_) => IdTypes::of((&self.collection, &connection))?,
+            None => IdTypes::default(),
+        };
+        Ok(Box::new(Client { bulk, connection, id_types, own_ids: Vec::new() }))
     }
 }
 
 struct Client {
     bulk: Bulk,
     connection: Connection,
+    id_types: IdTypes,
+    /// Those of the rows that are being written.
+    own_ids: Vec<Option<Bson>>,
 }
 
 /// A refused row, with the server's code.
@@ -105,6 +113,10 @@ impl WriteClient for Client {
         let layout = &self.bulk.layout;
         let (cells, all) =
             (Cells::of_columns(&layout.columns, rows.columns())?.children, 0..rows.len() as u32);
+        if let Some(at) = layout.text_key() {
+            self.own_ids =
+                self.id_types.others((&self.bulk.collection, &self.connection), &cells[at], rows.len())?;
+        }
         let refused = if layout.key.is_empty() {
             self.send(Statement::Insert, &cells, &Vec::from_iter(all))?
         } else {
@@ -158,7 +170,9 @@ impl Client {
             let array = out.begin(ElementType::Array, field);
             while let Some((&row, rest)) = rows.split_first().filter(|_| sent.len() < STATEMENTS_MAX) {
                 let (before, start) = (out.0.len(), out.document(digits.format(sent.len())));
-                let written = layout.write(statement, cells, row as usize, &mut out).map(|()| out.end(start));
+                let own_id = self.own_ids.get(row as usize).and_then(Option::as_ref);
+                let written =
+                    layout.write(statement, cells, (row as usize, own_id), &mut out).map(|()| out.end(start));
                 match written.and_then(|()| fits(out.0.len() - start)) {
                     Ok(()) if out.0.len() > DOCUMENT_BYTES_MAX && !sent.is_empty() => {
                         out.0.truncate(before);

@@ -41,16 +41,22 @@ pub struct Layout {
 }
 
 impl Layout {
+    /// The column that is the whole key, if it is text.
+    pub fn text_key(&self) -> Option<usize> {
+        let [at] = self.key[..] else { return None };
+        (self.columns[at].ty == Type::String).then_some(at)
+    }
+
     pub fn may_change_shard(&self) -> bool {
         !self.shard_key.iter().all(|at| self.key.contains(at))
     }
 
-    /// Appends the statement's fields. The error says why the row cannot be stored.
+    /// Appends the statement's fields. `own_id` replaces Flink's `_id`. The error says why the row cannot be stored.
     pub fn write(
         &self,
         statement: Statement,
         cells: &[Cells],
-        row: usize,
+        (row, own_id): (usize, Option<&Bson>),
         out: &mut Out,
     ) -> Result<(), String> {
         if statement == Statement::Insert {
@@ -59,7 +65,10 @@ impl Layout {
             return self.fields(cells, row, out);
         }
         let filter = out.document("q");
-        self.id(cells, row, out)?;
+        match own_id {
+            Some(id) => out.extend(&doc! { "_id": id })?,
+            None => self.id(cells, row, out)?,
+        }
         if self.is_as_spelled {
             self.spelling(cells, row, out)?;
         }
