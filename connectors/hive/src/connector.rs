@@ -91,8 +91,13 @@ impl Planned {
             (fact(options::FOLDER), list(options::CLUSTERED_BY));
         Layout::of_table(&table)?;
         fact(options::HADOOP_CONF_DIR).into_iter().for_each(offer_hadoop);
+        let padded = |path: &String| {
+            let mut steps = path.split('.');
+            let column = position(&steps.next().unwrap_or_default().into())?;
+            Ok((column, steps.filter_map(|step| step.parse().ok()).collect()))
+        };
         let padding = Padding {
-            columns: list(options::PADDED).iter().map(position).collect::<Result<_>>()?,
+            paths: list(options::PADDED).iter().map(padded).collect::<Result<_>>()?,
             partitioned_by: described.info.partitioned_by.clone(),
         };
         Ok(Planned { padding, info: described.info, known: options::known(&info.options), table })

@@ -68,12 +68,10 @@ pub fn options_of(table: &Table) -> Given {
         }
     }
     let keys: Vec<&str> = table.partition_keys.iter().map(|key| &*key.name).collect();
-    let padded = storage
-        .columns
-        .iter()
-        .chain(&table.partition_keys)
-        .filter(|column| column.type_name.starts_with("char("));
-    let padded = padded.map(|column| &*column.name).collect::<Vec<_>>().join(",");
+    let padded = storage.columns.iter().chain(&table.partition_keys).flat_map(|column| {
+        types::padded(&column.type_name).into_iter().map(|path| column.name.clone() + &path)
+    });
+    let padded = padded.collect::<Vec<_>>().join(",");
     let facts = [
         (PADDED, &*padded),
         ("connector", "hive"),

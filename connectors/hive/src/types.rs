@@ -22,13 +22,21 @@ const PLAIN: [(&str, Type); 13] = [
 
 /// The type with this name, in which timestamps have `precision` fractional digits.
 pub fn parse(name: &str, precision: u8) -> Option<Type> {
-    let mut parser = Parser { rest: name, precision };
+    let mut parser = Parser { rest: name, precision, ..Parser::default() };
     parser.ty(0).filter(|_| parser.rest.trim().is_empty())
 }
 
+/// The path to each `char` in a type, such as `.1.0` for the items of a struct's second field. A map has its keys at 0.
+pub fn padded(name: &str) -> Vec<String> {
+    let mut parser = Parser { rest: name, ..Parser::default() };
+    parser.ty(0).map_or_else(Vec::new, |_| parser.padded)
+}
+
+#[derive(Default)]
 struct Parser<'a> {
     rest: &'a str,
     precision: u8,
+    padded: Vec<String>,
 }
 
 impl<'a> Parser<'a> {
@@ -52,9 +60,17 @@ impl<'a> Parser<'a> {
         if numbers.is_empty() { Some(numbers) } else { self.eat(')').map(|()| numbers) }
     }
 
+    fn child(&mut self, at: usize, depth: usize) -> Option<Type> {
+        let known = self.padded.len();
+        let ty = self.ty(depth + 1)?;
+        self.padded[known..].iter_mut().for_each(|path| path.insert_str(0, &format!(".{at}")));
+        Some(ty)
+    }
+
     fn ty(&mut self, depth: usize) -> Option<Type> {
         let name = (depth < DEPTH_MAX).then_some(self.word().to_ascii_lowercase())?;
         if self.eat('<').is_none() {
+            self.padded.extend((name == "char").then(String::new));
             return match (name.as_str(), &self.numbers()?[..]) {
                 ("timestamp", []) => Some(Type::Timestamp(self.precision)),
                 ("decimal", []) => Some(Type::Decimal(10, 0)),
@@ -66,18 +82,18 @@ impl<'a> Parser<'a> {
             };
         }
         let ty = match name.as_str() {
-            "array" => Type::Array(Box::new(self.ty(depth + 1)?)),
+            "array" => Type::Array(Box::new(self.child(0, depth)?)),
             "map" => {
-                let key = self.ty(depth + 1)?;
+                let key = self.child(0, depth)?;
                 self.eat(',')?;
-                Type::Map(Box::new(key), Box::new(self.ty(depth + 1)?))
+                Type::Map(Box::new(key), Box::new(self.child(1, depth)?))
             }
             "struct" => {
                 let mut fields = Vec::new();
                 while fields.is_empty() || self.eat(',').is_some() {
                     let name = self.word().trim_matches('`');
                     self.eat(':')?;
-                    fields.push(Column::new(name, self.ty(depth + 1)?));
+                    fields.push(Column::new(name, self.child(fields.len(), depth)?));
                 }
                 Type::Row(fields)
             }

@@ -70,6 +70,24 @@ fn what_hive_writes_is_read_and_what_is_written_hive_reads() {
 }
 
 #[test]
+fn nested_chars_are_read_without_their_padding() {
+    let Some(db) = database() else { return };
+    let columns = ["a array<char(3)>", "p map<char(3),char(2)>", "r struct<s:string,c:array<char(4)>>"];
+    db.hive("create", "codes", json!({"columns": columns, "keys": ["f string"], "format": "textfile"}));
+    for format in ["textfile", "parquet", "orc"] {
+        db.hive(
+            "write",
+            "codes",
+            json!({"values": [format], "format": format, "rows": [r"a|\N,k;v,s |c;d"]}),
+        );
+    }
+    let lines = db.sorted(
+        "SELECT CONCAT_WS('-', a[1], p['k'], r.s, ARRAY_JOIN(r.c, ''), f) AS line FROM codes WHERE ARRAY_CONTAINS(a, 'a')",
+    );
+    assert_eq!(lines, ["a-v-s -cd-orc", "a-v-s -cd-parquet", "a-v-s -cd-textfile"]);
+}
+
+#[test]
 fn odd_text_is_read_as_hive_reads_it() {
     let Some(db) = database() else { return };
     let columns = [
