@@ -241,6 +241,23 @@ fn a_number_as_text_keeps_its_digits_and_a_date_has_its_whole_day() {
 }
 
 #[test]
+fn a_number_in_a_text_field_keeps_its_digits() {
+    for (mapped, price) in
+        [("keyword", "19.90"), ("text", "19.90"), ("keyword", "12345678.5"), ("keyword", "1e3")]
+    {
+        let Some(index) = search::index() else { return };
+        index.create(&json!({"mappings": {"properties": {"price": {"type": mapped}}}}));
+        let document = format!(r#"{{"n": 1, "price": {price}, "other": true}}"#);
+        index.request("PUT", &format!("/{}/_doc/1?refresh=true", index.name), &document);
+        let rows = printed(&format!(
+            "CREATE TABLE t (n INT, price STRING) WITH ({}); {SHOWN} INSERT INTO shown SELECT price, n FROM t",
+            index.options("opensearch")
+        ));
+        assert_eq!(rows, [format!("{price}, 1")]);
+    }
+}
+
+#[test]
 fn a_lookup_finds_a_number_with_leading_zeros() {
     let Some(index) = search::index() else { return };
     index.create(&json!({"mappings": {"properties": {"code": {"type": "keyword"}}}}));

@@ -1,10 +1,10 @@
 //! How an index can be searched for the values of a column.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flott_schema::Result;
 use flott_types::{Column, Type};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::http::{Answer, Client, Request, path_segment};
 
@@ -139,7 +139,49 @@ pub fn may_spell_numbers(client: &mut Client, index: &str, columns: &[Column], w
         }
     }
     let indices = mappings(client, index, what)?.unwrap_or_default();
-    Ok(indices.values().any(|index| within(root(&index["mappings"]), columns)))
+    let roots = || indices.values().map(|index| root(&index["mappings"]));
+    if roots().any(|root| within(root, columns)) {
+        return Ok(true);
+    }
+    let mut paths = BTreeSet::new();
+    roots().for_each(|root| add_texts(root, "", columns, &mut paths));
+    Ok(!paths.is_empty() && has_inexact_numbers(client, index, paths, what)?)
+}
+
+/// Adds the fields with terms that these columns read as `STRING`.
+fn add_texts(parent: &Value, prefix: &str, columns: &[Column], paths: &mut BTreeSet<String>) {
+    for Column { name, ty } in columns {
+        let spec = name.split('.').fold(parent, |spec, step| &spec["properties"][step]);
+        match if let Type::Array(item) = ty { item } else { ty } {
+            Type::String if matches!(mapped(spec, name), Field::Keyword { .. } | Field::Words) => {
+                paths.insert(format!("{prefix}{name}"));
+            }
+            Type::Row(fields) => add_texts(spec, &format!("{prefix}{name}."), fields, paths),
+            _ => {}
+        }
+    }
+}
+
+/// Whether these fields may have a term that a double would spell otherwise, such as `19.90`.
+fn has_inexact_numbers(
+    client: &mut Client,
+    index: &str,
+    paths: BTreeSet<String>,
+    what: &str,
+) -> Result<bool> {
+    // A last zero, an exponent, many digits, or a size at which Java writes an exponent.
+    const INEXACT: &str =
+        r"-?([0-9]+\.[0-9]+0|[0-9.]+[eE][\-+]?[0-9]{1,3}|[0-9]+\.[0-9]{9,}|[0-9]{8,}\.[0-9]+|0\.000[0-9]+)";
+    let queries = Vec::from_iter(paths.into_iter().map(|path| json!({"regexp": {path: INEXACT}})));
+    let query = json!({"bool": {"should": queries}});
+    let body = json!({"query": query, "size": 1, "terminate_after": 1, "timeout": "1s", "_source": false});
+    let found: Value =
+        match client.send(&Request::post(&format!("/{}/_search", path_segment(index)), &body.to_string()))? {
+            // The server may forbid such queries.
+            Answer { status: 400, .. } => return Ok(true),
+            answer => answer.parsed(what)?,
+        };
+    Ok(found["timed_out"] == true || !found["hits"]["hits"][0].is_null())
 }
 
 fn root(mappings: &Value) -> &Value {
