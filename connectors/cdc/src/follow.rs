@@ -95,8 +95,13 @@ pub trait Inspector {
     /// A [position](Log::position) after all commits so far, which the log will reach.
     fn end(&mut self) -> Result<u64>;
 
-    /// Returns once queries see all changes up to this progress.
+    /// Returns once queries see all changes up to this progress, and the log will have all others.
     fn await_visible(&mut self, progress: &[u8], stop: &Stop) -> Result<()>;
+
+    /// Only the former. It does not wait for a transaction that the caller has open on the same server.
+    fn await_commits(&mut self, progress: &[u8], stop: &Stop) -> Result<()> {
+        self.await_visible(progress, stop)
+    }
 
     /// Whether a table that is not listed is gone, and not hidden from the user.
     fn is_gone(&mut self, _name: &TableName) -> Result<bool> {

@@ -227,3 +227,22 @@ fn an_index_takes_both_zeroes_for_one_key() {
     source.run("DELETE FROM t; INSERT INTO t VALUES (1, 3)");
     pipeline.await_rows("t", "n", &[3]);
 }
+
+#[test]
+fn a_lookup_of_a_deleted_key_waits_for_no_open_transaction() {
+    let Some((source, target)) = super::pair(Product::Postgres) else { return };
+    source.run(
+        "CREATE TABLE a (id INT PRIMARY KEY, v INT); INSERT INTO a VALUES (1, 1); CREATE TABLE other (id INT PRIMARY KEY);
+         CREATE TABLE t (id INT PRIMARY KEY, u INT); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 1), (2, 1)",
+    );
+    let mut pipeline =
+        Pipeline::new(&source, &target, "transform:\n  - source-table: public.t\n    primary-keys: u");
+    pipeline.start();
+    pipeline.wait_for("tables: 3 following");
+    let mut idle = source.session();
+    idle.run("BEGIN; INSERT INTO other VALUES (1)");
+    // The job's own transaction is open too, with the row of `a`.
+    source.run("BEGIN; UPDATE a SET v = 2; DELETE FROM t WHERE id = 1; COMMIT");
+    pipeline.await_equal("a");
+    pipeline.await_equal("t");
+}

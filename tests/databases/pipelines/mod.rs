@@ -8,6 +8,7 @@ mod random;
 mod schemas;
 mod targets;
 mod types;
+mod unlogged;
 
 use std::fs::File;
 use std::os::unix::process::CommandExt;

@@ -153,8 +153,8 @@ pub fn learn(server: &mut Server, progress: &mut Progress, names: Vec<TableName>
     }
     let lowers_names = server.lowers_names();
     Dump::scan(server, &position, stop, |_, event, _| {
-        if let Event::Statement { database, text, collation, .. } = event {
-            let scope = Scope { database: &String::from_utf8_lossy(database), lowers_names };
+        if let Event::Statement { database, text, collation, sql_mode } = event {
+            let scope = Scope { database: &String::from_utf8_lossy(database), lowers_names, sql_mode };
             rewind(&mut layouts, &scope.read(&text, collation));
         }
         Ok(if layouts.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })

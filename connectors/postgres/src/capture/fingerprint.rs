@@ -19,6 +19,8 @@ const HORIZON_AGE_MAX: u64 = 1 << 30;
 /// The `node` of a partition whose loss is settled. The log may still have its changes.
 const GONE: u32 = u32::MAX;
 const GONE_MAX: usize = 1000;
+/// A composite's second part is this plus the number of its dropped fields. Older fingerprints lack it.
+const DROPPED_FIELDS: u64 = 1 << 62;
 
 /// A change in the catalog after which the job's rows may differ from the table's.
 pub struct Suspicion {
@@ -73,7 +75,8 @@ pub fn read(
          || ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0)) within WHERE within >= 16384), \
          parts AS (SELECT root, name, string_agg(part, ' ') AS list FROM types JOIN pg_type t ON t.oid = id, LATERAL \
          (SELECT e.oid || ':' || e.xmin::text FROM pg_enum e WHERE enumtypid = id UNION ALL \
-         SELECT typrelid || ':' || sum(attnum::int8 * atttypid::int8) FROM pg_attribute WHERE attrelid = typrelid) p (part) GROUP BY 1, 2) \
+         SELECT typrelid || ':' || sum(attnum::int8 * atttypid::int8) || ' ' || typrelid || ':' \
+         || {DROPPED_FIELDS} + count(*) FILTER (WHERE attisdropped) FROM pg_attribute WHERE attrelid = typrelid) p (part) GROUP BY 1, 2) \
          SELECT root, true, format('%I.%I', nspname, relname), part::int8, relfilenode::int8, 0, coalesce(attached::text, '0'), '' \
          FROM tree JOIN pg_class c ON c.oid = part JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind <> 'p' \
          UNION ALL SELECT attrelid, false, attname::text, attnum, atttypid::int8, atttypmod, a.xmin::text, list \
@@ -138,6 +141,20 @@ impl Fingerprint {
         connection: &mut Connection,
     ) -> Result<Vec<Suspicion>> {
         let mut all = self.of_columns(now, scan);
+        let is_recent = now.horizon.saturating_sub(self.horizon) < HORIZON_AGE_MAX;
+        let is_older =
+            |version: &str| format!("{is_recent} AND age({version}) > age('{}'::xid)", self.horizon as u32);
+        for at in
+            (0..scan.columns.len()).filter(|at| scan.follower.is_some() && self.column(scan, *at).is_none())
+        {
+            if let Some(new) = now.column(scan, at).filter(|new| !new.parts.is_empty())
+                && has_altered_label(connection, new, &is_older("e.xmin"))?
+            {
+                let cause =
+                    format!("the type of its new column '{}' may have a renamed label", new.attribute.name);
+                all.push(Suspicion { cause, kind: Kind::Values, is_routine: true, harmless_if: None });
+            }
+        }
         let mut suspect = |cause: String, kind, is_routine| {
             let harmless_if =
                 (is_routine && kind == Kind::Events).then_some("it has always sent all changes");
@@ -148,8 +165,14 @@ impl Fingerprint {
         } else if self.publication != now.publication {
             suspect("its publication was altered".into(), Kind::Events, true);
         }
+        // With `USING`, a column may keep its type.
+        let has_only_new_files =
+            self.files.iter().all(|(part, old)| now.files.get(part).is_none_or(|new| new.node != old.node));
         let is_rewritten = self.columns.iter().any(|old| {
-            now.columns.iter().any(|new| new.number == old.number && new.attribute != old.attribute)
+            let differs = |new: &ColumnPrint| {
+                new.attribute != old.attribute || has_only_new_files && new.version != old.version
+            };
+            now.columns.iter().any(|new| new.number == old.number && differs(new))
         });
         for (_, Storage { quoted, .. }) in
             self.files.iter().filter(|(part, old)| old.node != GONE && !now.files.contains_key(part))
@@ -164,14 +187,19 @@ impl Fingerprint {
                     Kind::LostRows,
                     is_rewritten,
                 ),
-                None if is_new_and_logged(connection, *part)? => {}
+                None if is_new_and_logged(connection, (oid, *part), &is_older("version"))? => {}
                 Some(old) if old.attached == new.attached && old.node == new.node => {}
                 Some(old) if old.attached == new.attached => {
-                    let is_recent = now.horizon.saturating_sub(self.horizon) < HORIZON_AGE_MAX;
-                    let older = format!("age(xmin) > age('{}'::xid)", self.horizon as u32);
-                    if !is_recent || !has_row(connection, (oid, *part), &older)? {
+                    if !has_row(connection, (oid, *part), &is_older("xmin"))? {
                         let cause = format!("its partition {quoted} was truncated or rewritten");
-                        suspect(cause, Kind::LostRows, is_rewritten);
+                        suspect(cause.clone(), Kind::LostRows, is_rewritten);
+                        // It may have been `UNLOGGED` for a while. Any other job compares its rows in either case.
+                        if scan.follower.is_some()
+                            && !is_rewritten
+                            && has_row(connection, (oid, *part), "true")?
+                        {
+                            suspect(cause, Kind::Events, false);
+                        }
                     }
                 }
                 _ => suspect(format!("the partition {quoted} was attached to it"), Kind::Keys, false),
@@ -186,6 +214,9 @@ impl Fingerprint {
         let suspicion = |at: usize| {
             let (old, new) = self.column(scan, at).zip(now.column(scan, at))?;
             let (name, has_new_type) = (&new.attribute.name, old.attribute != new.attribute);
+            let counts_dropped = old.parts.iter().any(|part| part.1 >= DROPPED_FIELDS);
+            let parts =
+                new.parts.iter().copied().filter(|part| counts_dropped || part.1 < DROPPED_FIELDS).collect();
             let is_wider = has_new_type && old.attribute.widens_to(&new.attribute);
             let (cause, is_routine) = if old.number != new.number {
                 (format!("its column '{name}' was replaced by another of that name"), false)
@@ -193,9 +224,9 @@ impl Fingerprint {
                 (format!("its column '{name}' has a narrower or different type now"), false)
             } else if has_new_files && old.version != new.version {
                 (format!("ALTER TABLE has rewritten its column '{name}'"), is_wider)
-            } else if !has_new_type && !BTreeSet::is_subset(&old.parts, &new.parts) {
+            } else if !has_new_type && !BTreeSet::is_subset(&old.parts, &parts) {
                 (format!("the type of its column '{name}' has a renamed label, or other fields"), false)
-            } else if !has_new_type && old.parts != new.parts {
+            } else if !has_new_type && old.parts != parts {
                 // It may have been used, and then renamed.
                 (format!("the type of its column '{name}' has a new label"), true)
             } else {
@@ -216,12 +247,25 @@ impl Fingerprint {
     }
 }
 
-/// Whether the log has all rows of a new partition: it has never had any, or was created as a partition. `ATTACH` would
-/// have updated all its columns since the command that created its type.
-fn is_new_and_logged(connection: &mut Connection, oid: u32) -> Result<bool> {
+/// Whether the log has all rows of a new partition: it has never had any, or it and its new ancestors were created as
+/// partitions. `ATTACH` would have updated all columns of a table since the command that created its type.
+fn is_new_and_logged(connection: &mut Connection, (root, part): (u32, u32), is_older: &str) -> Result<bool> {
     let sql = format!(
-        "SELECT pg_relation_size({oid}) = 0 OR EXISTS (SELECT FROM pg_attribute a JOIN pg_type t ON typrelid = attrelid \
-         WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped AND a.xmin = t.xmin AND a.cmin = t.cmin)"
+        "WITH RECURSIVE links (child, parent, version) AS (SELECT inhrelid, inhparent, xmin FROM pg_inherits WHERE inhrelid = {part} \
+         UNION ALL SELECT inhrelid, inhparent, i.xmin FROM pg_inherits i JOIN links ON inhrelid = parent AND parent <> {root}) \
+         SELECT pg_relation_size({part}) = 0 OR bool_and(child <> {part} AND {is_older} OR EXISTS \
+         (SELECT FROM pg_attribute a JOIN pg_type t ON typrelid = attrelid \
+         WHERE attrelid = child AND attnum > 0 AND NOT attisdropped AND a.xmin = t.xmin AND a.cmin = t.cmin)) FROM links"
+    );
+    Ok(row(connection, &sql)?.flag())
+}
+
+/// Whether a label in a column's type was lately added or renamed, and not created with its enum.
+fn has_altered_label(connection: &mut Connection, column: &ColumnPrint, is_older: &str) -> Result<bool> {
+    let labels = Vec::from_iter(column.parts.iter().map(|(label, _)| label.to_string())).join(",");
+    let sql = format!(
+        "SELECT EXISTS (SELECT FROM pg_enum e JOIN pg_type t ON t.oid = enumtypid WHERE e.oid = ANY ('{{{labels}}}'::oid[]) \
+         AND NOT ({is_older} OR e.xmin = t.xmin AND e.cmin = t.cmin))"
     );
     Ok(row(connection, &sql)?.flag())
 }

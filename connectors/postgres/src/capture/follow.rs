@@ -274,6 +274,10 @@ impl Inspector for Server {
         slot::await_writers(&mut self.connection, stop)
     }
 
+    fn await_commits(&mut self, _progress: &[u8], stop: &Stop) -> Result<()> {
+        slot::await_commits(&mut self.connection, stop)
+    }
+
     fn retained_bytes(&mut self, progress: &[u8]) -> Result<Option<u64>> {
         let Some(own) = decode_progress::<Progress>(progress).ok().and_then(|progress| progress.slot) else {
             return Ok(None);

@@ -1,5 +1,6 @@
 //! The replication slot, and whether the server still has the log that a position refers to.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flott_connector_base::retry::{Retry, Stop, transient};
@@ -7,7 +8,7 @@ use flott_dataflow::{cleanups, notices};
 use flott_schema::ids::JobId;
 use flott_schema::{Error, Result};
 
-use super::catalog::{row, rows};
+use super::catalog::{Fields, row, rows};
 use super::progress::{Lsn, Progress, Slot};
 use crate::client::{Connection, Settings, quote_literal, quote_name};
 
@@ -173,26 +174,42 @@ pub fn predates(connection: &mut Connection, name: &str, publication: &str) -> R
     }
 }
 
-/// Waits for the end of all transactions that have written so far. What they wrote before a table was published is not in
-/// the slot, and a commit is in the log before queries see it.
+/// Waits for the end of all transactions that have written to the database so far. What they wrote before a table was
+/// published is not in the slot, and a commit is in the log before queries see it.
 pub fn await_writers(connection: &mut Connection, stop: &Stop) -> Result<()> {
+    await_transactions(connection, "false", stop)
+}
+
+/// Waits only for those whose commit may be in the log. A job's own sink may be among the others, and wait for the caller.
+pub fn await_commits(connection: &mut Connection, stop: &Stop) -> Result<()> {
+    // The state of another role's session is hidden.
+    await_transactions(connection, "coalesce(state LIKE 'idle in%', application_name = 'flott')", stop)
+}
+
+/// A transaction no longer counts once its row of `pg_stat_activity` has met the condition `exempt`.
+fn await_transactions(connection: &mut Connection, exempt: &str, stop: &Stop) -> Result<()> {
     const PATIENCE: Duration = Duration::from_secs(10);
-    let horizon: u64 = row(connection, "SELECT txid_current()")?.parsed()?;
-    let (started, mut has_told) = (Instant::now(), false);
-    loop {
-        let oldest: u64 = row(connection, "SELECT txid_snapshot_xmin(txid_current_snapshot())")?.parsed()?;
-        if oldest > horizon {
-            return Ok(());
-        }
+    // A snapshot lists only the open transactions before the newest that has ended.
+    connection.query("SELECT txid_current()")?;
+    let sql = format!(
+        "SELECT id FROM txid_snapshot_xip(txid_current_snapshot()) id WHERE NOT EXISTS (SELECT FROM pg_stat_activity \
+         WHERE backend_xid::text::int8 = id % 4294967296 AND (datname <> current_database() OR {exempt}))"
+    );
+    let server = connection.server().to_string();
+    let mut open =
+        || rows(connection, &sql)?.iter_mut().map(Fields::parsed).collect::<Result<BTreeSet<u64>>>();
+    let (mut awaited, started, mut has_told) = (open()?, Instant::now(), false);
+    while let Some(oldest) = awaited.first() {
         if started.elapsed() > PATIENCE && !std::mem::replace(&mut has_told, true) {
             notices::say(&format!(
-                "change capture waits for transaction {} on {} to end; find it in pg_stat_activity or pg_prepared_xacts",
-                oldest as u32,
-                connection.server()
+                "change capture waits for transaction {} on {server} to end; find it in pg_stat_activity or pg_prepared_xacts",
+                *oldest as u32,
             ));
         }
         stop.sleep((started.elapsed() / 4).clamp(Duration::from_millis(5), Duration::from_secs(1)))?;
+        awaited = &awaited & &open()?;
     }
+    Ok(())
 }
 
 /// The server's system id and timeline, and the end of its log.

@@ -122,7 +122,7 @@ impl Applier {
                 let mut found = survivors(tables, target, &changed, source.inspector)?;
                 if let Some(log) = source.log.filter(|_| !found.rows.is_empty()) {
                     // A commit is in the log before queries see it.
-                    source.inspector.await_visible(&log.progress()?, source.stop)?;
+                    source.inspector.await_commits(&log.progress()?, source.stop)?;
                     found = survivors(tables, target, &changed, source.inspector)?;
                 }
                 for rows in

@@ -5,6 +5,7 @@ use std::io::Read;
 
 use flott_schema::encoding::hex;
 
+use super::super::schema::SqlMode;
 use super::bits::{big_endian, varlen};
 use super::gtid::{Gtid, GtidSet, Origin};
 use crate::client::Reader;
@@ -64,8 +65,7 @@ pub enum Event<'a> {
         text: Cow<'a, [u8]>,
         /// The collation of the client, which `text` is in.
         collation: Option<u16>,
-        /// Whether its `sql_mode` lets the server change values that do not fit.
-        is_lenient: bool,
+        sql_mode: SqlMode,
     },
     TableMap {
         id: u64,
@@ -193,27 +193,24 @@ fn statement(code: u8, mut body: Reader<'_>) -> Option<Event<'_>> {
     let database_bytes = body.take(11)?[8];
     let status_bytes = body.number(2)? as usize;
     body.take(if code == 18 { 13 } else { 0 })?;
-    let mut sql_mode = STRICT_MODES;
+    let mut sql_mode = SqlMode::STRICT;
     let collation = client_collation(Reader(body.take(status_bytes)?), &mut sql_mode);
     let (database, _) = (body.take(database_bytes.into())?, body.byte()?);
     Some(Event::Statement {
         database,
         collation,
-        is_lenient: sql_mode & STRICT_MODES == 0,
+        sql_mode,
         text: if code == 165 { inflate(body.0)?.into() } else { body.0.into() },
     })
 }
 
-/// `STRICT_TRANS_TABLES` and `STRICT_ALL_TABLES`.
-const STRICT_MODES: u64 = 3 << 21;
-
 /// Status variables have no lengths, but only these come before the character sets.
-fn client_collation(mut status: Reader<'_>, sql_mode: &mut u64) -> Option<u16> {
+fn client_collation(mut status: Reader<'_>, sql_mode: &mut SqlMode) -> Option<u16> {
     loop {
         let length = match status.byte()? {
             0 | 3 => 4,
             1 => {
-                *sql_mode = status.number(8)?;
+                sql_mode.0 = status.number(8)?;
                 0
             }
             6 => status.byte()?.into(),

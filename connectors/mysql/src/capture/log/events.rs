@@ -156,15 +156,16 @@ impl<'a> Log<'a> {
             }
             Event::Commit => return self.commit(),
             Event::Prepare { xid, is_commit } => return self.prepare(xid, is_commit),
-            Event::Statement { database, text, collation, is_lenient } => {
+            Event::Statement { database, text, collation, sql_mode } => {
                 if self.open.is_none() {
                     self.begin(header, None, false);
                 }
                 let scope = Scope {
                     database: &String::from_utf8_lossy(database),
                     lowers_names: self.server.lowers_names(),
+                    sql_mode,
                 };
-                return self.statement(scope.read(&text, collation), is_lenient);
+                return self.statement(scope.read(&text, collation), sql_mode.is_lenient());
             }
             Event::Payload(payload) => {
                 let mut events = payload.unpack().ok_or_else(|| malformed(bytes, self.position()))?;

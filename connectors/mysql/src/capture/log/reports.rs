@@ -90,7 +90,8 @@ fn rewrite(alteration: &Alteration, layout: Option<&Layout>, is_lenient: bool) -
                 let keeps_text = old.widens_to(new) && !old.pads_to(new);
                 keeps_text
                     && old.strict_loss(new, true).is_none()
-                    && !(is_lenient && old.lenient_loss(new).is_some())
+                    && !(is_lenient && (old.lenient_loss(new).is_some() || old.may_outgrow(new)))
+                    && !alteration.pads(layout)
             });
             (*is_generated || !same_name(old, &column.name) || !keeps_values)
                 .then(|| format!("ALTER TABLE has rewritten its column '{old}'"))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flott_cdc::{Origin, Startup};
+use flott_connectors::change::untyped::is_copy_of_tool;
 use flott_dataflow::notices;
 use flott_schema::{Error, Result};
 use flott_types::{Column, Type};
@@ -10,7 +11,7 @@ use flott_types::{Column, Type};
 use super::super::catalog;
 use super::super::dump::START_ANEW;
 use super::super::progress::{Copied, Progress};
-use super::super::schema::{Alteration, Body, Layout, Statement, TableName, same_name};
+use super::super::schema::{Alteration, Body, Definition, Layout, Statement, TableName, same_name};
 use super::Log;
 
 const BY_DROP: &str = "by DROP TABLE";
@@ -131,8 +132,9 @@ impl Log<'_> {
                 self.alter(&name, &alterations, &before)?;
                 let is_lenient = is_lenient || alterations.contains(&Alteration::IgnoresErrors);
                 if is_lenient {
-                    self.compare_lenient(&name, &before)?;
+                    self.compare_lenient(&name, &alterations, &before)?;
                 }
+                self.compare_zoned(&name, &alterations, &before)?;
                 self.compare_generated(&name, &alterations, &before, is_lenient)?;
                 for alteration in alterations {
                     if let Alteration::RenameTable(to) = alteration {
@@ -212,6 +214,15 @@ impl Log<'_> {
                     ))
                     .with_remedy(format!("remove it from the query, or {START_ANEW}")));
                 }
+                Alteration::Change { old, .. }
+                    if alteration.pads(before.layout(name).map(|layout| &**layout))
+                        && self.columns_read(name).iter().any(|read| same_name(read, old)) =>
+                {
+                    return Err(Error::configuration(format!(
+                        "the column '{old}' of '{name}' was converted with PAD_CHAR_TO_FULL_LENGTH, which adds spaces without events"
+                    ))
+                    .with_remedy(format!("remove it from the query, or {START_ANEW}")));
+                }
                 _ => continue,
             };
             if self.columns_read(name).iter().any(|read| same_name(read, lost)) {
@@ -270,7 +281,7 @@ impl Log<'_> {
         Ok(())
     }
 
-    fn compare_lenient(&self, name: &TableName, before: &Progress) -> Result<()> {
+    fn compare_lenient(&self, name: &TableName, alterations: &[Alteration], before: &Progress) -> Result<()> {
         let (Some(old), Some(new)) = (before.layout(name), self.outbox.progress.layout(name)) else {
             return Ok(());
         };
@@ -279,13 +290,52 @@ impl Log<'_> {
         let keys =
             Vec::from_iter(scans.flat_map(|scan| scan.primary_key.iter().map(|at| &scan.columns[*at].name)));
         for read in self.columns_read(name).into_iter().filter(|read| !keys.contains(&read)) {
-            if let Some(loss) =
-                old.column(&read).zip(new.column(&read)).and_then(|(old, new)| old.lenient_loss(new))
-            {
+            // `CONVERT TO` chooses a larger type by itself.
+            let is_changed =
+                |one: &Alteration| matches!(one, Alteration::Change { old, .. } if same_name(old, &read));
+            let loss = |(old, new): (&Definition, &Definition)| {
+                let may_cut = alterations.iter().any(is_changed) && old.may_outgrow(new);
+                old.lenient_loss(new).or(may_cut.then_some("more bytes for each character"))
+            };
+            if let Some(loss) = old.column(&read).zip(new.column(&read)).and_then(loss) {
                 return Err(Error::configuration(format!(
                     "the column '{read}' of '{name}' was given {loss} without strict mode, which may change its values without events"
                 ))
                 .with_remedy(format!("remove it from the query, or {START_ANEW}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// A copy of a table computes its generated columns anew, in the time zone of its own session.
+    fn compare_zoned(
+        &mut self,
+        name: &TableName,
+        alterations: &[Alteration],
+        before: &Progress,
+    ) -> Result<()> {
+        let Some(layout) = before.layout(name).filter(|_| !self.scans_of(name).is_empty()) else {
+            return Ok(());
+        };
+        let copies = |one: &Alteration| {
+            matches!(
+                one,
+                Alteration::Change { .. } | Alteration::Copies | Alteration::Charset { converts: true, .. }
+            )
+        };
+        let is_instant = |input: &String| layout.column(input).is_some_and(|column| column.ty == "timestamp");
+        if !alterations.iter().any(copies) || layout.columns.iter().all(|column| column.ty != "timestamp") {
+            return Ok(());
+        }
+        self.server.revive()?;
+        let (generated, read) = (catalog::generated(&mut self.server, name)?, self.columns_read(name));
+        for column in generated.iter().filter(|column| column.inputs.iter().any(is_instant)) {
+            let cause =
+                format!("ALTER TABLE may have computed its column '{}' in another time zone", column.name);
+            if self.is_followed() {
+                self.doubt(name, &cause);
+            } else if read.iter().any(|read| same_name(read, &column.name)) {
+                notices::say(&format!("table '{name}': {cause}; if so, {START_ANEW}"));
             }
         }
         Ok(())
@@ -394,12 +444,6 @@ impl Log<'_> {
         }
         pairs.iter().try_for_each(|(_, to)| self.compare(to, before.layout(to).map(|layout| &**layout), true))
     }
-}
-
-/// By the names that gh-ost, pt-online-schema-change, Spirit, LHM, Facebook's tool and Vitess use.
-fn is_copy_of_tool(table: &str) -> bool {
-    table.starts_with('_') && ["_gho", "_new", "_vrepl"].iter().any(|end| table.ends_with(end))
-        || ["lhmn_", "__osc_new_", "_vt_vrp_"].iter().any(|start| table.starts_with(start))
 }
 
 fn lost_column(table: &TableName, column: &str) -> Error {

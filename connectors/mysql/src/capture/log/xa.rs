@@ -12,7 +12,7 @@ use super::super::binlog::event::{self, Event, Xid};
 use super::super::binlog::table_map;
 use super::super::dump::{Dump, START_ANEW, malformed};
 use super::super::progress::file_number;
-use super::super::schema::{Scope, Statement, TableName};
+use super::super::schema::{Scope, SqlMode, Statement, TableName};
 use super::Log;
 
 /// For all that are prepared at one time.
@@ -162,7 +162,7 @@ impl Log<'_> {
     fn look_back(&mut self, xid: &str) -> Result<()> {
         self.server.revive()?;
         let (here, files) = (self.position().clone(), self.server.files()?);
-        let scope = Scope { database: "", lowers_names: false };
+        let scope = Scope { database: "", lowers_names: false, sql_mode: SqlMode::STRICT };
         for (file, _) in files.iter().rev().filter(|(file, _)| file_number(file) <= file_number(&here.file)) {
             let mut found = Prepared::default();
             let mut look = |event: Event<'_>, bytes: &[u8]| {

@@ -64,6 +64,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
 ];
 const INTEGERS: [&str; 5] = ["tinyint", "smallint", "mediumint", "int", "bigint"];
 const TEXTS: [&str; 4] = ["tinytext", "text", "mediumtext", "longtext"];
+const ALL_LETTERS: [&str; 4] = ["utf8mb4", "utf16", "utf16le", "utf32"];
 const BLOBS: [&str; 4] = ["tinyblob", "blob", "mediumblob", "longblob"];
 
 /// Reads `CHARACTER SET x` or `COLLATE x_ci`, if it comes next and names a character set.
@@ -77,7 +78,7 @@ pub fn charset(words: &mut Words<'_>) -> Option<String> {
 impl Definition {
     /// From the catalog's `COLUMN_TYPE`.
     pub fn of(name: &str, ty: &str, charset: Option<String>) -> Option<Self> {
-        let (column, _) = Self::parse(name.into(), Words(&tokens(ty).collect::<Vec<_>>()))?;
+        let (column, _) = Self::parse(name.into(), Words(&tokens(ty, true).collect::<Vec<_>>()))?;
         Some(Definition { charset, may_be_null: false, counts: None, ..column })
     }
 
@@ -112,7 +113,7 @@ impl Definition {
                 column.is_unsigned = true;
             } else if let Some(charset) = charset(&mut words) {
                 column.charset = Some(charset);
-            } else if words.eat("AUTO_INCREMENT") {
+            } else if words.eat_any(&["AUTO_INCREMENT", "SERIAL DEFAULT VALUE"]) {
                 (column.may_be_null, column.counts) = (false, Some(true));
             } else if words.eat_any(&["NOT NULL", "PRIMARY KEY"]) {
                 column.may_be_null = false;
@@ -184,10 +185,31 @@ impl Definition {
             // These pad, trim or respell.
             (_, "binary" | "enum" | "json") => false,
             (old, "char") if old != "char" => false,
+            (_, "tinytext") if self.may_outgrow(new) => false,
             _ => {
                 self.capacity().zip(new.capacity()).is_some_and(|(old, new)| old.0 == new.0 && old.1 <= new.1)
             }
         }
+    }
+
+    /// Whether text may have more bytes than a `TEXT` type holds, although it has no more characters.
+    pub fn may_outgrow(&self, new: &Definition) -> bool {
+        let capacities = self.capacity().zip(new.capacity()).filter(|_| TEXTS.contains(&&*new.ty));
+        let Some(((false, size), (_, new_bytes))) = capacities else { return false };
+        let is_unicode =
+            |column: &Definition| column.charset.as_ref().is_none_or(|name| name.starts_with("utf8"));
+        let keeps_bytes = self.charset == new.charset || is_unicode(self) && is_unicode(new);
+        // A `VARCHAR` has no more bytes than a `TEXT`.
+        let has_bytes =
+            keeps_bytes && (self.ty == "json" || TEXTS.contains(&&*self.ty) || new.ty != "tinytext");
+        let letter_bytes = match [self, new].map(|column| column.charset.as_deref()) {
+            _ if has_bytes => 1,
+            [_, Some("ascii" | "latin1")] => 1,
+            [Some("ascii"), _] if is_unicode(new) => 1,
+            [_, Some("utf8" | "utf8mb3")] => 3,
+            _ => 4,
+        };
+        size.saturating_mul(letter_bytes) > new_bytes && new.ty != "longtext"
     }
 
     /// Whether the values of a wider column get more digits after the point, or more bytes.
@@ -228,13 +250,14 @@ impl Definition {
     pub fn lenient_loss(&self, new: &Definition) -> Option<&'static str> {
         let has_all_letters = match (self.charset.as_deref(), new.charset.as_deref()) {
             (Some(old), Some(new)) => {
-                let is_unicode = ["utf8mb4", "utf16", "utf16le", "utf32"].contains(&new);
                 old == new
-                    || is_unicode
+                    || ALL_LETTERS.contains(&new)
                     || old == "ascii"
                     || new.starts_with("utf8") && ["latin1", "utf8", "utf8mb3"].contains(&old)
             }
-            _ => true,
+            (None, Some(new)) => !self.is_text() || ALL_LETTERS.contains(&new),
+            (Some(_), None) => !new.is_text(),
+            (None, None) => true,
         };
         match () {
             () if self.may_be_null && !new.may_be_null => Some("NOT NULL"),

@@ -9,4 +9,4 @@ mod tests;
 mod tokens;
 
 pub use layout::{Definition, Layout, same_name};
-pub use statement::{Alteration, Body, Scope, Statement, TableName};
+pub use statement::{Alteration, Body, Scope, SqlMode, Statement, TableName};

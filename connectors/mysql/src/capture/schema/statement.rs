@@ -70,6 +70,8 @@ pub enum Alteration {
         place: Place,
         /// Whether the server computes all its values anew.
         is_generated: bool,
+        /// Whether a `CHAR` keeps its padding in another type.
+        keeps_padding: bool,
     },
     Drop(String),
     /// An index or a constraint is dropped, or loses this name.
@@ -111,12 +113,33 @@ const NOT_COLUMNS: &[&str] = &[
     "VECTOR KEY",
 ];
 
+/// The bits of a session's `sql_mode`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct SqlMode(pub u64);
+
+impl SqlMode {
+    /// `STRICT_TRANS_TABLES` and `STRICT_ALL_TABLES`.
+    pub const STRICT: SqlMode = SqlMode(3 << 21);
+    const NO_BACKSLASH_ESCAPES: u64 = 1 << 20;
+    const PAD_CHAR_TO_FULL_LENGTH: u64 = 1 << 31;
+
+    /// Whether the server may change values that do not fit.
+    pub fn is_lenient(self) -> bool {
+        self.0 & Self::STRICT.0 == 0
+    }
+
+    fn has(self, bit: u64) -> bool {
+        self.0 & bit != 0
+    }
+}
+
 /// The context of a statement.
 #[derive(Clone, Copy)]
 pub struct Scope<'a> {
     pub database: &'a str,
     /// Whether the server keeps the names of tables in lower case.
     pub lowers_names: bool,
+    pub sql_mode: SqlMode,
 }
 
 impl Scope<'_> {
@@ -140,6 +163,7 @@ impl Scope<'_> {
             "COMMIT" => return Statement::Commit,
             _ => {}
         }
+        let tokens = |text| tokens(text, !self.sql_mode.has(SqlMode::NO_BACKSLASH_ESCAPES));
         // The target of an insert is in its first words, and the rest can be very long.
         let is_insert = Words(&tokens(text).take(1).collect::<Vec<_>>()).eat_any(&["INSERT", "REPLACE"]);
         let all: Vec<Token> = tokens(text).take(if is_insert { 16 } else { usize::MAX }).collect();
@@ -331,7 +355,8 @@ impl Scope<'_> {
             let is_as = |pair: &[Token]| Words(pair).eat("AS") && pair[1] == Token::Sign('(');
             let is_generated = words.0.windows(2).any(is_as);
             let (column, place) = definition(if renames { words.name()? } else { old.clone() }, words)?;
-            Alteration::Change { old, column, place, is_generated }
+            let keeps_padding = self.sql_mode.has(SqlMode::PAD_CHAR_TO_FULL_LENGTH) && column.ty != "char";
+            Alteration::Change { old, column, place, is_generated, keeps_padding }
         } else if words.eat("RENAME COLUMN") {
             words.eat("IF EXISTS");
             let (old, _) = (words.name()?, words.eat("TO"));
@@ -448,6 +473,14 @@ impl Layout {
             }
         }
         Some(new)
+    }
+}
+
+impl Alteration {
+    /// Whether it adds spaces to the values of a column in this layout.
+    pub fn pads(&self, layout: Option<&Layout>) -> bool {
+        let Alteration::Change { old, keeps_padding: true, .. } = self else { return false };
+        layout.and_then(|layout| layout.column(old)).is_some_and(|old| old.ty == "char")
     }
 }
 

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 fn parse(text: &str) -> Statement {
-    Scope { database: "shop", lowers_names: false }.parse(text)
+    Scope { database: "shop", lowers_names: false, sql_mode: SqlMode::STRICT }.parse(text)
 }
 
 fn name(database: &str, table: &str) -> TableName {
@@ -110,7 +110,7 @@ fn a_write_names_the_tables_that_it_may_change() {
     }
     assert_eq!(parse("DROP /*!40005 TEMPORARY */ TABLE IF EXISTS `t`"), Statement::Other);
     assert_eq!(
-        Scope { database: "", lowers_names: true }.parse("truncate Shop.T"),
+        Scope { database: "", lowers_names: true, sql_mode: SqlMode::STRICT }.parse("truncate Shop.T"),
         Statement::Truncate(name("shop", "t"))
     );
 }
@@ -129,6 +129,7 @@ fn only_some_changes_of_a_type_keep_its_values() {
     ];
     let other = [
         ("bigint", "int"),
+        ("varchar(200)", "tinytext"),
         ("text", "varchar(9)"),
         ("datetime(3)", "datetime"),
         ("binary(2)", "binary(3)"),

@@ -12,7 +12,7 @@ pub enum Token {
 }
 
 /// Leaves out comments, but not the code in those like `/*!50100 code */`.
-pub fn tokens(mut rest: &str) -> impl Iterator<Item = Token> {
+pub fn tokens(mut rest: &str, has_escapes: bool) -> impl Iterator<Item = Token> {
     let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
     let mut is_in_code = false;
     std::iter::from_fn(move || {
@@ -41,20 +41,20 @@ pub fn tokens(mut rest: &str) -> impl Iterator<Item = Token> {
         }
         rest = &rest[1..];
         Some(match first {
-            '`' => Token::Name(quoted(&mut rest, first)),
-            '\'' | '"' => Token::Text(quoted(&mut rest, first)),
+            '`' => Token::Name(quoted(&mut rest, first, false)),
+            '\'' | '"' => Token::Text(quoted(&mut rest, first, has_escapes)),
             _ => Token::Sign(first),
         })
     })
 }
 
-fn quoted(rest: &mut &str, quote: char) -> String {
+fn quoted(rest: &mut &str, quote: char, has_escapes: bool) -> String {
     let (mut text, mut chars) = (String::new(), rest.chars());
     while let Some(c) = chars.next() {
         match c {
             _ if c == quote && !chars.as_str().starts_with(quote) => break,
             _ if c == quote => text.extend(chars.next()),
-            '\\' if quote != '`' => text.extend(chars.next().map(|escaped| match escaped {
+            '\\' if has_escapes => text.extend(chars.next().map(|escaped| match escaped {
                 '0' => '\0',
                 'n' => '\n',
                 'r' => '\r',
