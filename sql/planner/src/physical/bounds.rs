@@ -160,6 +160,11 @@ pub fn bounds(
 }
 
 impl Bound {
+    /// Whether NULL passes it.
+    pub fn is_open(&self) -> bool {
+        matches!(self.adjustment, Adjustment::Open(_))
+    }
+
     /// `None` if it fails for a row. The pairs then decide whether the query does.
     pub fn operand(&self, side: usize, rows: &ChangeBatch) -> Option<ArrayRef> {
         let mut values = self.adjusted(side, rows)?;

@@ -137,3 +137,37 @@ pub fn branches(
     let all = demands(condition, left_width, needs_keys).unwrap_or_default();
     all.into_iter().map(|one| one.and(condition, left_width).compiled(zone)).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use flott_table::join::Condition;
+
+    use super::super::stateless::JoinCondition;
+    use super::*;
+    use crate::logical::Op;
+    use crate::rules::testing::stream;
+
+    #[test]
+    fn a_condition_offers_the_search_that_meets_fewest_pairs() {
+        for (on, has_operands, branch_count) in [
+            ("a1 = b1 OR a2 = b2", false, 2),
+            ("(a1 = b1 OR a2 = b2) AND (a3 = b3 OR b3 IS NULL)", false, 4),
+            ("ARRAY_CONTAINS(ARRAY[a1, a2], b1)", false, 1),
+            ("a1 + b1 = 0", true, 0),
+            ("ABS(a1 - b1) <= b2", true, 0),
+            ("GREATEST(a1, b1) < LEAST(a2, b2)", true, 0),
+            ("(a1 = b1 OR a2 = b2) AND a3 BETWEEN b3 AND b3 + 1", true, 0),
+            ("(a1 = b1 OR a2 = b2) AND a3 = COALESCE(b3, a3)", true, 2),
+            ("a1 * b1 > 9", false, 0),
+        ] {
+            let mut rel = stream(&format!("SELECT * FROM a FULL JOIN b ON {on}"));
+            while rel.inputs.len() == 1 {
+                rel = rel.inputs.remove(0);
+            }
+            let Op::Join { on: conditions, .. } = &rel.op else { panic!("{on} is no join") };
+            let condition = JoinCondition::new(all_of(conditions).unwrap(), &[], ZoneId::UTC).unwrap();
+            let found = condition.with_bounds(rel.inputs[0].width(), &[], ZoneId::UTC).unwrap();
+            assert_eq!((found.has_operands(), found.branch_count()), (has_operands, branch_count), "{on}");
+        }
+    }
+}

@@ -186,9 +186,9 @@ impl JoinCondition {
     /// Lets a join search by the condition's inequalities, or by its `OR`s.
     pub fn with_bounds(self, left_width: usize, sliced: &[usize], zone: ZoneId) -> Result<Self> {
         let bounds = bounds(&self.expr, left_width, sliced, zone)?;
-        // A band narrows the search well, and so does one inequality beside a branch without a key.
+        // A band narrows the search well, unless both its ends may be NULL. So does one inequality beside a branch without a key.
         let branches = match bounds.iter().flatten().count() {
-            2 => Vec::new(),
+            2 if !bounds.iter().flatten().all(Bound::is_open) => Vec::new(),
             count => branches(&self.expr, left_width, count > 0, zone)?,
         };
         Ok(JoinCondition { bounds, branches, ..self })
