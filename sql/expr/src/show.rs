@@ -39,7 +39,7 @@ impl Expr {
         };
         let args: Vec<String> = args.iter().map(operand).collect();
         match (name, &args[..]) {
-            ("CAST" | "TRY_CAST", [value]) => format!("{name}({value} AS {})", self.ty),
+            ("CAST" | "TRY_CAST" | "$SATURATING_CAST", [value]) => format!("{name}({value} AS {})", self.ty),
             ("CASE", [branches @ .., other]) => {
                 let branches: Vec<String> = branches.chunks(2).map(|pair| pair.join(" THEN ")).collect();
                 format!("CASE WHEN {} ELSE {other} END", branches.join(" WHEN "))

@@ -221,6 +221,16 @@ pub fn may_fail_in_passing(expr: &Expr) -> bool {
     })
 }
 
+/// Whether it fails for some values of ordinary size, such as the NULL of a padded row or a list that is too long for a moment.
+pub fn refuses_values(expr: &Expr) -> bool {
+    const PICKY: [&str; 6] = ["ELEMENT", "JSON_OBJECT", "MAP", "MAP_FROM_ARRAYS", "PARSE_JSON", "$REQUIRE"];
+    let is_picky = |(name, operands): (&str, &[Expr])| match operands {
+        [value] if name == "CAST" => matches!(value.ty, Type::String | Type::Float | Type::Double),
+        _ => PICKY.contains(&name),
+    };
+    expr.as_call().is_some_and(is_picky) && expr.can_fail() || expr.children().iter().any(refuses_values)
+}
+
 /// A condition whose operands already have the right types.
 pub fn predicate(name: &'static str, operands: Vec<Expr>) -> Expr {
     Expr { kind: ExprKind::Call(name, operands), ty: Type::Boolean }

@@ -178,6 +178,10 @@ impl Revision {
     pub(crate) const WRITES_FINAL_ROWS: Revision = Revision(18);
     /// A value such as `NOW()` in the `ON` of an outer join of changes is a column of an input, or is refused.
     pub(crate) const PINS_OUTER_CONDITIONS: Revision = Revision(19);
+    /// Behind an operator that updates, an invalid value fails the job only if it lasts.
+    pub(crate) const AWAITS_INVALID_VALUES: Revision = Revision(20);
+    /// An as-of join or a running total makes no pairs if it compares values of different types.
+    pub(crate) const SORTS_CAST_VALUES: Revision = Revision(21);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -187,7 +191,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::PINS_OUTER_CONDITIONS
+        Revision::SORTS_CAST_VALUES
     }
 }
 
@@ -274,6 +278,14 @@ impl PlannerSettings {
 
     pub(crate) fn pins_outer_conditions(&self) -> bool {
         self.revision >= Revision::PINS_OUTER_CONDITIONS && self.guards_changes()
+    }
+
+    pub(crate) fn awaits_invalid_values(&self) -> bool {
+        self.revision >= Revision::AWAITS_INVALID_VALUES && self.guards_changes() && !self.is_batch
+    }
+
+    pub(crate) fn sorts_cast_values(&self) -> bool {
+        self.revision >= Revision::SORTS_CAST_VALUES && self.avoids_pairs()
     }
 
     /// Batch operators have no state that an earlier revision could have stored.

@@ -34,6 +34,7 @@ mod ordered;
 mod over;
 mod overlapping;
 mod pairs;
+mod passing_errors;
 mod patterns;
 mod plans;
 mod prefilters;

@@ -543,3 +543,29 @@ fn a_filter_that_is_null_still_guards_its_argument() {
         FROM t a JOIN u b ON a.k = b.k";
     check(&[query], "Aggregate(key=[k]", &[&BATCH]);
 }
+
+#[test]
+fn values_of_different_types_are_sorted_without_pairs() {
+    let comparisons = [
+        ("b.`day` <= CAST(a.ts AS DATE)", "b.`day` DESC"),
+        ("b.`day` < a.ts", "b.`day` DESC"),
+        ("a.fine <= b.ts", "b.ts"),
+        ("CAST(b.ts AS DATE) <= a.`day`", "b.ts DESC"),
+        ("CAST(b.fine AS TIMESTAMP(0)) > a.ts", "b.fine"),
+        ("b.ts <= CAST(a.ts AS TIMESTAMP_LTZ(3))", ""),
+        ("CAST(b.ts AS TIMESTAMP(0)) <= a.ts", "b.ts DESC"),
+        ("b.x <= CAST(a.m AS DECIMAL(30, 4))", "b.x DESC"),
+    ];
+    let forms = [
+        "SELECT id, (SELECT b.id FROM u b WHERE a.k = b.k AND ? ORDER BY #, b.id LIMIT 1) FROM t a",
+        "SELECT * FROM (SELECT a.id, b.id AS other, ROW_NUMBER() OVER (PARTITION BY a.id ORDER BY #, b.id) AS n
+           FROM t a JOIN u b ON a.k = b.k AND ?) WHERE n <= 2",
+    ];
+    let fitting = comparisons.iter().filter(|(_, order)| !order.is_empty());
+    let queries =
+        fitting.flat_map(|(test, order)| forms.map(|form| form.replace('?', test).replace('#', order)));
+    check(&Vec::from_iter(queries), "Over", &[&BATCH, &STREAMING]);
+    let sum =
+        |(test, _)| format!("SELECT id, (SELECT SUM(b.x) FROM u b WHERE a.k = b.k AND {test}) FROM t a");
+    check(&comparisons.map(sum), "Over", &[&BATCH]);
+}

@@ -28,6 +28,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("TRY_CAST", "value AS type", |call| {
         cast(&Call { is_lenient: can_fail(&call.args[0].ty, call.ty), ..call.clone() })
     }),
+    // Of a time that is only compared. Beyond the range of its type, it is the first or last value.
+    function("$SATURATING_CAST", "value AS type", |call| match call.columns[0].data_type().is_null() {
+        true => cast(call),
+        false => cast_time(call, true),
+    }),
     function("$BINARY", "BYTES, INTEGER -> BYTES", |call| resize(call, true)).fallible(),
     function("$VARBINARY", "BYTES, INTEGER -> BYTES", |call| resize(call, false)),
 ];
@@ -97,7 +102,7 @@ fn cast(call: &Call) -> Output {
         }),
         (Type::String, _) => parse(call),
         _ if to.is_nested() => cast_parts(call),
-        _ if is_time_point(to) => cast_time(call),
+        _ if is_time_point(to) => cast_time(call, false),
         (Type::Float | Type::Double, Type::Boolean) => {
             let value = call.number::<f64>(0);
             call.booleans(|row| Ok(Some(value(row) != 0.0)))
@@ -148,7 +153,7 @@ fn cast(call: &Call) -> Output {
     }
 }
 
-fn cast_time(call: &Call) -> Output {
+fn cast_time(call: &Call, saturates: bool) -> Output {
     let (from, to) = (&call.args[0].ty, call.ty);
     // Between instants the zone plays no part: a repeated hour would not survive the round trip.
     let zone = if std::mem::discriminant(from) == std::mem::discriminant(to) {
@@ -160,7 +165,11 @@ fn cast_time(call: &Call) -> Output {
         return Ok(call.columns[0].clone());
     }
     let (value, from, to) = (call.number(0), Clock::new(from, zone), Clock::new(to, zone));
-    call.numbers(|row| to.write(from.read(value(row))).ok_or(OUT_OF_RANGE).map(Some))
+    let most = if *call.ty == Type::Date { i32::MAX.into() } else { i64::MAX };
+    let end = |value: i64| saturates.then_some(if value < 0 { -most - 1 } else { most });
+    call.numbers(|row| {
+        to.write(from.read(value(row))).or_else(|| end(value(row))).ok_or(OUT_OF_RANGE).map(Some)
+    })
 }
 
 fn parse(call: &Call) -> Output {

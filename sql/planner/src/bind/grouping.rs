@@ -1,5 +1,6 @@
 //! `GROUP BY`, with `ROLLUP`, `CUBE` and `GROUPING SETS`.
 
+mod checked;
 mod finest;
 mod windowed;
 
@@ -9,6 +10,7 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, Spanned};
 use flott_types::Type;
 
+pub use self::checked::Checks;
 use super::binder::Binder;
 use super::calls::{as_function, members, positional};
 use super::errors::{error, miscalled, unsupported_aggregate};

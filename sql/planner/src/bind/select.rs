@@ -13,6 +13,7 @@ use super::binder::Binder;
 use super::calls::{as_path, last_name, qualifiers};
 use super::errors::{error, not_supported, unknown, unsupported};
 use super::former::Correlation;
+use super::grouping::Checks;
 use super::names::Names;
 use super::scope::{Clause, order};
 use super::stage::{Stage, refuse_row_numbers};
@@ -222,7 +223,10 @@ impl Binder<'_> {
             }
             stage.restart();
             former.inner.iter().for_each(|key| _ = intern(&mut grouping.keys, key.clone()));
+            let waits = rel.updates && self.planner.settings.awaits_invalid_values();
+            let checks = if waits { Checks::of(&mut aggregates) } else { Checks::default() };
             rel = hinted(grouping.group(rel, aggregates, self, span)?);
+            rel = checks.apply(rel, grouping.keys.len())?;
             stage.keys = Some(grouping.keys);
         }
         rel = stage.apply(rel, deferred.drain(..before_items).collect(), &having)?;

@@ -31,7 +31,7 @@ use super::plan::Plan;
 use super::scan::Scans;
 use super::stateless::{Assigning, Calc};
 use super::stored::novelty;
-use crate::exprs::{all_of, may_fail_in_passing};
+use crate::exprs::all_of;
 use crate::former::Feature;
 use crate::table::wall_clock_ms;
 
@@ -88,9 +88,10 @@ impl Plan {
                     let retracts = self.nodes[inputs[0]].0.changelog == Changelog::Retract;
                     if retracts
                         && !self.settings.is_batch
-                        && filter.iter().chain(project).any(|expr| {
-                            may_fail_in_passing(expr) || self.sends_letters(at) && expr.can_fail()
-                        })
+                        && filter
+                            .iter()
+                            .chain(project)
+                            .any(|expr| self.may_pass(at, expr) || self.sends_letters(at) && expr.can_fail())
                     {
                         let (rows, failures) =
                             passing::calc(input(), &name, &uid, program, self.blame(at, inputs[0]));

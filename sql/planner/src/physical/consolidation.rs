@@ -87,7 +87,7 @@ impl Plan {
         for (at, (node, inputs)) in self.nodes.iter().enumerate().rev() {
             let own = match &node.step {
                 Step::Calc { filter, project } => {
-                    judging(filter.iter().chain(project).any(may_fail_in_passing))
+                    judging(filter.iter().chain(project).any(|expr| self.may_pass(at, expr)))
                 }
                 Step::Stateful { spec: Operator::Join { condition, .. }, .. } => {
                     judging(condition.iter().any(may_fail_in_passing))

@@ -13,7 +13,7 @@ use super::keys::Key;
 use super::node::{Node, State, Step, shorten};
 use super::operator::Operator;
 use super::reuse::ReusedColumns;
-use crate::exprs::{ExprExt, columns, intern, may_fail_in_passing};
+use crate::exprs::{ExprExt, columns, intern, may_fail_in_passing, refuses_values};
 use crate::former::Feature;
 use crate::logical::{Chain, Op, Rel};
 use crate::settings::PlannerSettings;
@@ -37,6 +37,13 @@ fn leaf(rel: &Rel, kind: &'static str, detail: String, step: Step) -> Node {
     Node { names, types, is_bounded: rel.is_bounded, ..Node::new(kind, detail, step, Vec::new()) }
 }
 
+fn is_of_scan(rel: &Rel) -> bool {
+    match rel.op {
+        Op::Calc { .. } | Op::Union | Op::Unnest(_) => rel.inputs.iter().all(is_of_scan),
+        _ => matches!(rel.op, Op::Scan(_)),
+    }
+}
+
 impl Lowering<'_> {
     /// Computes expressions over a relation. Without `with_before`, updates may omit their old rows.
     pub fn compute(&self, rel: &Rel, filter: &[Expr], project: &[Expr], with_before: bool) -> Result<Node> {
@@ -50,6 +57,10 @@ impl Lowering<'_> {
         // Only its retraction tells that a row which has failed is gone.
         let may_fail =
             self.settings.guards_changes() && filter.iter().chain(project).any(may_fail_in_passing);
+        let may_fail = may_fail
+            || self.settings.awaits_invalid_values()
+                && !is_of_scan(rel)
+                && filter.iter().chain(project).any(refuses_values);
         // The row before one that is set aside must go too.
         let may_fail = may_fail
             || self.settings.dead_letter_table.is_some() && filter.iter().chain(project).any(Expr::can_fail);

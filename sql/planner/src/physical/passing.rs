@@ -22,7 +22,7 @@ use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::operator::{Collector, Operator, OutputTag};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
-use flott_expr::Program;
+use flott_expr::{Expr, Program};
 use flott_schema::error::Labels;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_table::join::{Condition, Shape};
@@ -30,10 +30,11 @@ use flott_table::stateful::Spec;
 
 use super::bad_pairs::{PairTest, test_each};
 use super::bad_rows::{Blame, in_parts};
-use super::node::Node;
+use super::node::{Node, Step};
 use super::operator::Operator as PlannedOperator;
+use super::plan::Plan;
 use super::stateless::Calc;
-use crate::exprs::may_fail_in_passing;
+use crate::exprs::{may_fail_in_passing, refuses_values};
 use crate::settings::PlannerSettings;
 
 /// The list in snapshots. Its items are [`Failure`]s.
@@ -68,6 +69,24 @@ impl Failure {
             message += &format!("{SEPARATOR}{}{SEPARATOR}{}", blame.line, blame.data(batch, row));
         }
         Failure { rows: if comes { 1 } else { -1 }, message, labels }
+    }
+}
+
+impl Plan {
+    /// Whether an expression of the calc `at` may fail for a row that is retracted a moment later.
+    pub(super) fn may_pass(&self, at: usize, expr: &Expr) -> bool {
+        may_fail_in_passing(expr)
+            || self.settings.awaits_invalid_values() && refuses_values(expr) && !self.has_rows_of_scans(at)
+    }
+
+    /// An invalid value that a source has sent is no passing state.
+    fn has_rows_of_scans(&self, at: usize) -> bool {
+        let (node, inputs) = &self.nodes[at];
+        let relays = match &node.step {
+            Step::Stateful { spec, .. } => matches!(spec, PlannedOperator::Convert { .. }),
+            step => matches!(step, Step::Scan(_) | Step::Calc { .. } | Step::Union | Step::Unnest(_)),
+        };
+        relays && inputs.iter().all(|input| self.has_rows_of_scans(*input))
     }
 }
 

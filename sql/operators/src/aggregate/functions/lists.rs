@@ -74,7 +74,7 @@ const JSON_ARRAYAGG: Definition = Definition {
 };
 
 /// Of a ROW of the JSON texts of key and value.
-const JSON_OBJECTAGG: Definition = Definition {
+pub const JSON_OBJECTAGG: Definition = Definition {
     usage: "(KEY text VALUE value)",
     pack: |written, _| {
         let [key, _, is_absent] = written else { return None };
@@ -86,6 +86,13 @@ const JSON_OBJECTAGG: Definition = Definition {
     growth: Growth::Always,
     retraction: Retraction::Replay(Kept::All),
     ..Definition::new("JsonObjectAgg", &["JSON_OBJECTAGG"], text, |_| Ok(Box::new(JsonObject)))
+};
+
+/// The same, but its result is the message of its error. No query names it.
+pub const UNCHECKED_JSON_OBJECTAGG: Definition = Definition {
+    id: "UncheckedJsonObjectAgg",
+    open: |_| Ok(Box::new(UncheckedJsonObject)),
+    ..JSON_OBJECTAGG
 };
 
 fn text(_argument: &Type) -> Option<Type> {
@@ -216,8 +223,7 @@ pub struct JsonObject;
 impl Aggregate for JsonObject {
     fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
         if fields(value)[0] == NULL {
-            return Err(Error::bad_input("a key of JSON_OBJECTAGG is NULL")
-                .with_remedy("filter such rows out, or give the key a default with COALESCE"));
+            return Err(null_key());
         }
         self.combine(state, fields(value))
     }
@@ -247,6 +253,36 @@ impl Aggregate for JsonObject {
         }
         text.push(b'}');
         put_bytes(&text, to);
+        Ok(())
+    }
+}
+
+fn null_key() -> Error {
+    Error::bad_input("a key of JSON_OBJECTAGG is NULL")
+        .with_remedy("filter such rows out, or give the key a default with COALESCE")
+}
+
+/// A NULL key is stored as an empty one, which no JSON text is.
+struct UncheckedJsonObject;
+
+impl Aggregate for UncheckedJsonObject {
+    fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
+        if fields(value)[0] != NULL {
+            return JsonObject.add(state, value);
+        }
+        (0..2).for_each(|_| put_bytes(&[], state));
+        Ok(())
+    }
+
+    fn combine(&self, state: &mut Vec<u8>, later: &[u8]) -> Result<()> {
+        JsonObject.combine(state, later)
+    }
+
+    fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
+        let has_null = pairs(state).any(|(key, _)| key.is_empty());
+        if let Err(error) = if has_null { Err(null_key()) } else { JsonObject.result(state, to) } {
+            put_bytes(error.to_string().as_bytes(), to);
+        }
         Ok(())
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use flott_types::Type;
 use flott_udf::Kind;
 
+use super::lists::{JSON_OBJECTAGG, UNCHECKED_JSON_OBJECTAGG};
 use super::values::Replayed;
 use crate::aggregate::contract::Aggregate;
 use crate::aggregate::function::{Call, Definition, Function, Growth, Kept, Retraction, UserAggregate};
@@ -59,6 +60,11 @@ impl Function {
             Self::User(user) => Some(user.0.definition().result.clone()),
             _ => (self.definition().result)(argument),
         }
+    }
+
+    /// The same function, if it has a form that gives its error as text that begins with no `{`.
+    pub fn unchecked(self) -> Option<Self> {
+        (*self.definition() == JSON_OBJECTAGG).then_some(Self::Other(&UNCHECKED_JSON_OBJECTAGG))
     }
 
     pub fn is_basic(self) -> bool {
@@ -118,7 +124,8 @@ impl<'de> Deserialize<'de> for Function {
             Stored::BitmapCardinality(bits) => format!("BitmapCardinality.{bits}"),
             Stored::Id(id) => id,
         };
-        let mut all = Self::built_in().chain(super::exact::FUNCTIONS.iter().map(Self::Other));
+        let unnamed = super::exact::FUNCTIONS.iter().chain([&UNCHECKED_JSON_OBJECTAGG]);
+        let mut all = Self::built_in().chain(unnamed.map(Self::Other));
         let found = all.find(|function| function.definition().id == id);
         found.ok_or_else(|| D::Error::custom(format!("unknown aggregate `{id}`")))
     }

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use flott_expr::Expr;
+use flott_expr::{Expr, ExprKind};
 use flott_schema::Result;
 use flott_syntax::Span;
 use flott_table::changelog::Recode;
@@ -15,6 +15,7 @@ use crate::rules::or_factoring::factor;
 use crate::rules::properties::may_differ;
 use crate::settings::{PlannerSettings, Revision};
 
+pub const SATURATING_CAST: &str = "$SATURATING_CAST";
 pub const NULL_SAFE: &str = "IS NOT DISTINCT FROM";
 
 #[derive(Clone, Copy)]
@@ -75,6 +76,19 @@ pub fn mirrored(name: &'static str) -> &'static str {
         ">" => "<",
         ">=" => "<=",
         symmetric => symmetric,
+    }
+}
+
+/// A cast of a time fails only some 290,000 years from now, but so may not be computed for all rows. This one compares alike.
+fn saturating(value: &Expr) -> Expr {
+    let is_time = |ty: &Type| matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
+    match (value.as_call(), &value.ty) {
+        (Some(("CAST", [time])), Type::Date | Type::Timestamp(..=6) | Type::TimestampLtz(..=6))
+            if is_time(&time.ty) && value.can_fail() =>
+        {
+            Expr { kind: ExprKind::Call(SATURATING_CAST, vec![saturating(time)]), ty: value.ty.clone() }
+        }
+        _ => value.clone(),
     }
 }
 
@@ -214,10 +228,12 @@ impl Outer<'_> {
         let is_mirrored = self.is_read_by(one);
         let (name, inner, outer) =
             if is_mirrored { (mirrored(name), another, one) } else { (name, one, another) };
-        let is_plain = !has_parameter(inner) && inner.is_deterministic() && only_overflows(inner);
-        (is_plain && is_outer_only(outer) && !inner.ty.is_nested() && inner.ty != Type::Null).then(|| {
+        let saturates = name != "<>" && self.settings.sorts_cast_values();
+        let [inner, outer] = [inner, outer].map(|one| if saturates { saturating(one) } else { one.clone() });
+        let is_plain = !has_parameter(&inner) && inner.is_deterministic() && only_overflows(&inner);
+        (is_plain && is_outer_only(&outer) && !inner.ty.is_nested() && inner.ty != Type::Null).then(|| {
             let keys = conditions.iter().filter_map(|one| self.key(one)).collect();
-            Comparison { keys, name, inner: inner.clone(), outer: outer.clone(), is_mirrored }
+            Comparison { keys, name, inner, outer, is_mirrored }
         })
     }
 

@@ -10,8 +10,8 @@ use flott_table::over::{Extent, Pick};
 use flott_table::unnest::Collection;
 use flott_types::Type;
 
-use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, computed, equal};
-use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate};
+use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, SATURATING_CAST, computed, equal};
+use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate, widens};
 use crate::logical::{Aggregate, Analytic, Op, Order, Over, Rel, Role, Unnest, narrowed};
 use crate::settings::Revision;
 
@@ -109,8 +109,8 @@ impl Outer<'_> {
     }
 
     /// Whether an expression over the part's columns is the compared value. The part may have computed a copy of that.
-    fn is_compared(&self, part: &Lifted, value: &Expr, comparison: &Comparison) -> bool {
-        let (mut both, mut rel) = ([self.local(part, value), comparison.inner.clone()], &part.rel);
+    fn is_compared(&self, part: &Lifted, value: &Expr, compared: &Expr) -> bool {
+        let (mut both, mut rel) = ([self.local(part, value), compared.clone()], &part.rel);
         while let Op::Calc { project, .. } = &rel.op
             && both[0] != both[1]
             && self.settings.spares_more_pairs()
@@ -119,6 +119,21 @@ impl Outer<'_> {
             (both, rel) = (both.map(|value| value.inline(project)), &rel.inputs[0]);
         }
         both[0] == both[1] && both[0].is_deterministic()
+    }
+
+    /// The same, but the compared value may also be a cast of it that keeps its order, and perhaps makes ties.
+    fn orders_compared(&self, part: &Lifted, value: &Expr, compared: &Expr) -> bool {
+        let keeps_order = |from: &Type, to: &Type| match (from, to) {
+            (Type::Timestamp(_), Type::Date | Type::Timestamp(_)) | (Type::Date, Type::TimestampLtz(_)) => {
+                true
+            }
+            _ => widens(from, to),
+        };
+        self.is_compared(part, value, compared)
+            || matches!(compared.as_call(), Some(("CAST" | SATURATING_CAST, [uncast]))
+                if self.settings.sorts_cast_values()
+                    && keeps_order(&uncast.ty, &compared.ty)
+                    && self.orders_compared(part, value, uncast))
     }
 
     /// The comparison in the direction that `first` orders, and a limit on the distance, if there is one.
@@ -197,7 +212,10 @@ impl Outer<'_> {
             let is_nearest = |call: &Aggregate| {
                 call.function == if is_ascending { Function::Max } else { Function::Min }
                     && call.filter.is_none()
-                    && call.argument.as_ref().is_some_and(|value| self.is_compared(part, value, found))
+                    && call
+                        .argument
+                        .as_ref()
+                        .is_some_and(|value| self.orders_compared(part, value, &found.inner))
             };
             let reach = if calls.iter().all(is_nearest) { Reach::NextRows } else { Reach::End };
             // Otherwise a new row would change the results of all earlier rows, and not only those of the probes.
@@ -263,13 +281,14 @@ impl Outer<'_> {
         };
         let (first, ties) = order.split_first()?;
         let (comparison, far) = self.prefix_within(rel, part, first)?;
+        let ties = if self.is_compared(part, &first.expr, &comparison.inner) { ties } else { order };
         let ties = Vec::from_iter(ties.iter().map(|key| (self.local(part, &key.expr), key)));
         let values = ties.iter().map(|(value, _)| value).chain(&part.columns).cloned();
         let values = Vec::from_iter(
             values.chain(far.iter().map(|far| far.inner.clone())).chain([Expr::boolean(true)]),
         );
         let is_plain = |value: &Expr| !self.is_read_by(value) && is_safe(value);
-        if !self.is_compared(part, &first.expr, &comparison)
+        if !self.orders_compared(part, &first.expr, &comparison.inner)
             || first.descending != comparison.name.starts_with('<')
             || !values.iter().all(is_plain)
         {
