@@ -36,6 +36,8 @@ VALID = """SELECT a.k, b.n FROM t0 a JOIN (SELECT *, LEAD(ts) OVER (PARTITION BY
     ON a.k = b.k AND a.ts >= b.ts AND (a.ts < b.valid_to OR b.valid_to IS NULL)"""
 AS_OF = f"SELECT a.k, b.n FROM {PAIRS} WHERE b.ts = (SELECT MAX(ts) FROM t1 c WHERE c.k = b.k AND c.ts <= a.ts)"
 OWN_TOTAL = "SELECT a.n, total FROM t0 a JOIN (SELECT k, {} AS total FROM t0 GROUP BY k) b ON a.k = b.k"
+OF_DAYS = """SELECT k, (SELECT n FROM t1 b WHERE a.k = b.k AND CAST(b.ts AS DATE) <= a.ts ORDER BY b.ts DESC LIMIT 1) AS n
+    FROM t0 a"""
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
 QUERIES = [
@@ -229,6 +231,19 @@ QUERIES = [
     ("hot batch: that retention", "batch", RETAINED),
     ("hot changes: versions with `OR valid_to IS NULL`", "changes", VALID),
     ("hot batch: those versions", "batch", VALID),
+    ("mixed: a join on a relative difference", "hot", f"SELECT a.s, b.n FROM {PAIRS} AND ABS(a.n - b.n) / (b.n + 1E0) < 0.00001"),
+    (
+        "mixed: a join of ranges with an end within the other",
+        "hot",
+        f"SELECT a.s, b.n FROM {PAIRS} AND (a.n BETWEEN b.n AND b.n + 1 OR a.n + 1 BETWEEN b.n AND b.n + 1)",
+    ),
+    ("mixed: an as-of join of days and times", "hot", OF_DAYS),
+    ("mixed: that as-of join in batch mode", "batch", OF_DAYS),
+    (
+        "mixed: a cast that fails for each padded row",
+        "even",
+        "SELECT SUM(CAST(COALESCE(SUBSTRING(b.s, 2), '') AS INT)) AS n FROM t0 a LEFT JOIN t1 b ON a.ts = b.ts",
+    ),
     (
         "growing: a pattern of three steps whose last never comes",
         "hot",

@@ -201,6 +201,8 @@ class Bench:
 
     def cliffs(self) -> None:
         seeds, ways = range(*self.args.seeds), list(filter(self.wants, cliffs.WAYS))
+        if not ways:
+            sys.exit(f"--only names no way; choose among {', '.join(cliffs.WAYS)}")
         finder, found = cliffs.Finder(self.flott, self.args.data, int(self.args.scale * 10_000)), set()
         for seed, query in zip(seeds, cliffs.queries(seeds), strict=True):
             if problems := [f"{way}: {problem}" for way in ways if (problem := finder.cliff(query, way))]:

@@ -220,6 +220,14 @@ fn debeziums_hexadecimal_bytes_are_read_or_refused() {
     assert_fails(read("", &hex), "'debezium-json.binary.handling.mode'");
     assert_eq!(read("debezium-json.binary.handling.mode=hex", &hex).unwrap(), read("", &base64).unwrap());
     assert_fails(read("debezium-json.binary.handling.mode=hex", &base64), "wKgAAQ");
+    let sink = Table::files(&folder.path().join("copy"), "debezium-json", &[("v", Type::Bytes)]);
+    let source =
+        Table::file(folder.path(), "debezium-json", &[("v", Type::Bytes)], r#"{"op":"c","after":{}}"#);
+    assert_fails(source.copy_to(&sink.with("debezium-json.binary.handling.mode=hex")), "only for reading");
+    let schema =
+        r#"{"schema":{"fields":[{"field":"op"},{"field":"after","fields":[{"field":"v","type":"bytes"}]}]},"#;
+    let message = format!(r#"{schema}"payload":{{"op":"c","after":{{"id":1,"v":"c0a80001"}}}}}}"#);
+    assert_eq!(changes_of("debezium-json", Type::Bytes, &[&message]).unwrap().len(), 1);
     // The first value has shown the mode.
     let stated = read("debezium-json.binary.handling.mode=bytes", &[hex[2]]).unwrap();
     assert_eq!(read("", &[base64[2], hex[2]]).unwrap()[1..], stated);
@@ -227,17 +235,18 @@ fn debeziums_hexadecimal_bytes_are_read_or_refused() {
 
 #[test]
 fn maxwells_update_without_a_long_value_is_refused() {
-    let read = |insert: &str| {
-        let update = r#"{"type":"update","data":{"id":1,"n":2},"old":{"n":1}}"#;
-        changes_of(
-            "maxwell-json",
-            Type::String,
-            &[r#"{"type":"insert","data":{"id":1,"v":"long"}}"#, insert, update],
-        )
+    let read = |rows: [&str; 2], table: &str| {
+        let [first, second] = rows.map(|row| format!(r#"{{"type":"insert","table":"t","data":{row}}}"#));
+        let update =
+            format!(r#"{{"type":"update","table":"{table}","data":{{"id":1,"n":2}},"old":{{"n":1}}}}"#);
+        changes_of("maxwell-json", Type::String, &[&first, &second, &update])
     };
-    assert_fails(read(r#"{"type":"insert","data":{"id":2,"v":null}}"#), "the update lacks `v`");
-    // This writer leaves out nulls.
-    assert_eq!(read(r#"{"type":"insert","data":{"id":2}}"#).unwrap().len(), 4);
+    let (long, null, absent) = (r#"{"id":1,"v":"long"}"#, r#"{"id":2,"v":null}"#, r#"{"id":2,"n":null}"#);
+    assert_fails(read([null, long], "t"), "the update lacks `v`");
+    // A writer that leaves out nulls, a column that was dropped, and another table.
+    for (rows, table) in [([r#"{"id":2}"#, long], "t"), ([long, absent], "t"), ([null, long], "u")] {
+        assert_eq!(read(rows, table).unwrap().len(), 4);
+    }
 }
 
 #[test]

@@ -288,6 +288,12 @@ impl Encoder {
             Encoding::Json(json) => json.encode(cells, row, &mut self.text),
             Encoding::Csv(csv, scratch) => csv.encode(cells, row, scratch, &mut self.text)?,
             Encoding::Raw(raw) => raw.encode(cells, row, out)?,
+            Encoding::Changes(changes) if changes.reads_hex => {
+                return Err(Error::configuration(
+                    "'debezium-json.binary.handling.mode' = 'hex' is only for reading",
+                )
+                .with_remedy("remove it from the sink, whose bytes are then in Base64"));
+            }
             Encoding::Changes(changes) => changes.encode(cells, row, kind, &mut self.text),
             Encoding::Avro(avro) => return avro.encode(cells, row, kind, out),
             Encoding::Protobuf(protobuf) => return protobuf.encode(&values::value(cells, row, false)?, out),

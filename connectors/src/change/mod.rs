@@ -21,6 +21,8 @@ mod tables;
 #[cfg(test)]
 mod tests;
 pub mod times;
+#[doc(hidden)]
+pub mod tokens;
 mod tool;
 mod value;
 
@@ -36,7 +38,7 @@ pub use rows::{RowDecoder, RowMessages};
 #[doc(hidden)]
 pub mod untyped {
     pub use super::bytes::from_base64;
-    pub use super::columns::{Columns, Kind, nested};
+    pub use super::columns::{Columns, Kind, has_bytes, nested};
     pub use super::event::{Event, NO_FIELD, missing};
     pub use super::members::{Shortcut, fields};
     pub use super::row::Row;

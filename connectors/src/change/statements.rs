@@ -1,113 +1,61 @@
 //! The MySQL statements that take rows from a table, or give it some, without an event for each row.
 
+use super::tokens::{Words, tokens};
+
 /// A table's database, if the statement names it, and its name.
 pub type Named = (Option<String>, String);
 
-#[derive(Debug, PartialEq)]
-enum Token {
-    /// A keyword or a name without quotes.
-    Word(String),
-    Quoted(String),
-    Sign(char),
+fn table(words: &mut Words<'_>) -> Option<Named> {
+    words.eat("IF EXISTS");
+    let first = words.name()?;
+    Some(if words.sign('.') { (Some(first), words.name()?) } else { (None, first) })
 }
 
-impl Token {
-    fn is(&self, keywords: &[&str]) -> bool {
-        matches!(self, Token::Word(word) if keywords.iter().any(|one| word.eq_ignore_ascii_case(one)))
-    }
-
-    fn name(&self) -> Option<String> {
-        match self {
-            Token::Word(name) | Token::Quoted(name) => Some(name.clone()),
-            Token::Sign(_) => None,
-        }
-    }
+/// The table that follows a keyword.
+fn table_after(mut words: Words<'_>, keyword: &str) -> Option<Named> {
+    while !words.eat(keyword) && words.skip() {}
+    table(&mut words)
 }
 
-fn tokens(statement: &str) -> Vec<Token> {
-    let (mut tokens, mut rest) = (Vec::new(), statement);
-    let is_of_word = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '$');
-    while let Some(first) = rest.chars().next() {
-        let after = &rest[first.len_utf8()..];
-        let skip_to = |end: &str| after.split_once(end).map_or("", |(_, rest)| rest);
-        rest = match first {
-            // The server runs what stands in `/*!50100 .. */`.
-            '/' if after.starts_with("*!") => after[2..].trim_start_matches(|one: char| one.is_ascii_digit()),
-            '/' if after.starts_with('*') => skip_to("*/"),
-            '-' if after.starts_with("- ") => skip_to("\n"),
-            '#' => skip_to("\n"),
-            '`' | '"' | '\'' => {
-                let (mut name, mut letters) = (String::new(), after.chars());
-                while let Some(letter) = letters.next() {
-                    let is_escape = letter == '\\' && first != '`';
-                    match is_escape || letter == first && letters.as_str().starts_with(first) {
-                        true => name.extend(letters.next()),
-                        false if letter == first => break,
-                        false => name.push(letter),
-                    }
-                }
-                tokens.push(Token::Quoted(name));
-                letters.as_str()
-            }
-            _ if is_of_word(first) => {
-                let (word, rest) = rest.split_at(rest.find(|one| !is_of_word(one)).unwrap_or(rest.len()));
-                tokens.push(Token::Word(word.into()));
-                rest
-            }
-            _ => {
-                tokens.extend((!first.is_whitespace()).then_some(Token::Sign(first)));
-                after
-            }
-        };
-    }
-    tokens
-}
-
-/// The table with which some tokens begin.
-fn table(tokens: &[Token]) -> Option<Named> {
-    match tokens {
-        [word, exists, rest @ ..] if word.is(&["IF"]) && exists.is(&["EXISTS"]) => table(rest),
-        [database, Token::Sign('.'), name, ..] => Some((database.name(), name.name()?)),
-        _ => Some((None, tokens.first()?.name()?)),
-    }
-}
-
-/// The table that follows the first of these keywords.
-fn table_after(tokens: &[Token], keywords: &[&str]) -> Option<Named> {
-    table(&tokens[tokens.iter().position(|token| token.is(keywords))? + 1..])
+fn renamed(from: Option<Named>, to: Option<Named>) -> Vec<Named> {
+    from.zip(to)
+        .filter(|(from, to)| !is_swap_of_tool(&from.1, &to.1))
+        .map_or_else(Vec::new, |(from, to)| vec![from, to])
 }
 
 /// The tables that a statement drops or renames, or from which it removes a partition.
 pub fn disturbed(statement: &str) -> Vec<Named> {
-    let tokens = tokens(statement);
-    let Some(at) = tokens.iter().take(3).position(|token| token.is(&["TABLE", "TABLES"])) else {
+    // The text of a change of rows can be very long.
+    if !Words(&Vec::from_iter(tokens(statement, true).take(1))).eat_any(&["DROP", "RENAME", "ALTER"]) {
         return Vec::new();
-    };
-    let (rest, verb) = (&tokens[at + 1..], &tokens[0]);
-    let items = rest.split(|token| *token == Token::Sign(','));
-    let renamed = |from: Option<Named>, to: Option<Named>| {
-        let pair = from.zip(to).filter(|(from, to)| !is_swap_of_tool(&from.1, &to.1));
-        pair.into_iter().flat_map(<[Named; 2]>::from)
-    };
-    if verb.is(&["DROP"]) && at == 1 {
-        items.filter_map(table).collect()
-    } else if verb.is(&["RENAME"]) {
-        items.flat_map(|item| renamed(table(item), table_after(item, &["TO"]))).collect()
-    } else if !verb.is(&["ALTER"]) {
-        Vec::new()
-    } else if has(rest, &["DROP", "TRUNCATE", "EXCHANGE"], |next| next.is(&["PARTITION"])).is_some() {
-        table(rest).into_iter().chain(table_after(rest, &["TABLE"])).collect()
-    } else {
-        let new = has(rest, &["RENAME"], |next| !next.is(&["COLUMN", "INDEX", "KEY"]));
-        let new = new.and_then(|new| table(&new[usize::from(new[0].is(&["TO", "AS"]))..]));
-        renamed(table(rest), new).collect()
     }
-}
-
-/// The tokens after one of the keywords, if the next fits.
-fn has<'a>(tokens: &'a [Token], keywords: &[&str], fits: impl Fn(&Token) -> bool) -> Option<&'a [Token]> {
-    let at = tokens.windows(2).position(|pair| pair[0].is(keywords) && fits(&pair[1]))?;
-    Some(&tokens[at + 1..])
+    let all = Vec::from_iter(tokens(statement, true));
+    let mut words = Words(&all);
+    if words.eat_any(&["DROP TABLE", "DROP TABLES"]) {
+        words.list().iter_mut().filter_map(table).collect()
+    } else if words.eat_any(&["RENAME TABLE", "RENAME TABLES"]) {
+        words
+            .list()
+            .into_iter()
+            .flat_map(|mut pair| renamed(table(&mut pair), table_after(pair, "TO")))
+            .collect()
+    } else if words.eat_any(&["ALTER TABLE", "ALTER ONLINE TABLE", "ALTER IGNORE TABLE"]) {
+        let altered = table(&mut words);
+        let each = |mut part: Words<'_>| {
+            if part.has_any(&["DROP PARTITION", "TRUNCATE PARTITION", "EXCHANGE PARTITION"]) {
+                altered.clone().into_iter().chain(table_after(part, "TABLE")).collect()
+            } else if part.eat_any(&["RENAME TO", "RENAME AS", "RENAME"])
+                && !part.eat_any(&["COLUMN", "INDEX", "KEY"])
+            {
+                renamed(altered.clone(), table(&mut part))
+            } else {
+                Vec::new()
+            }
+        };
+        words.list().into_iter().flat_map(each).collect()
+    } else {
+        Vec::new()
+    }
 }
 
 /// By the names that gh-ost, pt-online-schema-change, Spirit, LHM, Facebook's tool and Vitess use.
@@ -145,6 +93,7 @@ mod tests {
             ("ALTER TABLE t EXCHANGE PARTITION p WITH TABLE u", "t u"),
             ("ALTER TABLE t /*!50100 DROP PARTITION p */", "t"),
             (r"ALTER TABLE t ADD `rename` INT COMMENT 'it\'s to DROP PARTITION p' # RENAME u", ""),
+            ("ALTER TABLE t ADD c INT --\tor, rename later", ""),
             ("UPDATE t SET note = 'DROP TABLE t'", ""),
         ] {
             let names = disturbed(statement)

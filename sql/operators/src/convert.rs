@@ -160,12 +160,12 @@ impl Stateful for Converting {
                     self.output.push(kinds[0], &[key, row]);
                 }
                 self.output.emit(kinds[1], &[key, row], out)?;
-            } else if let Some(first) = first.filter(|row| batch.kinds().get(*row) == RowKind::Delete)
+            } else if let Some(first) = first
                 && is_by_key
-                && !with_before
+                && !normalizes
                 && old.or(new).is_none()
             {
-                // The sink may hold the row from before this job.
+                // The sink may hold the row from before this job, or before its query got a filter.
                 self.output.emit(RowKind::Delete, &[key, encoder.row(first, &mut buffer)], out)?;
             } else {
                 self.output.change([key, &[]], old, new, with_before, out)?;

@@ -224,9 +224,13 @@ pub fn may_fail_in_passing(expr: &Expr) -> bool {
 /// Whether it fails for some values of ordinary size, such as the NULL of a padded row or a list that is too long for a moment.
 pub fn refuses_values(expr: &Expr) -> bool {
     const PICKY: [&str; 6] = ["ELEMENT", "JSON_OBJECT", "MAP", "MAP_FROM_ARRAYS", "PARSE_JSON", "$REQUIRE"];
+    // Those with an `ON ERROR`.
+    const PATHS: [&str; 3] = ["$JSON_EXISTS", "$JSON_QUERY", "$JSON_VALUE"];
     let is_picky = |(name, operands): (&str, &[Expr])| match operands {
-        [value] if name == "CAST" => matches!(value.ty, Type::String | Type::Float | Type::Double),
-        _ => PICKY.contains(&name),
+        [value] if name == "CAST" => {
+            value.ty == Type::String || value.ty.is_nested() || has_floats(&value.ty)
+        }
+        _ => PICKY.contains(&name) || PATHS.contains(&name),
     };
     expr.as_call().is_some_and(is_picky) && expr.can_fail() || expr.children().iter().any(refuses_values)
 }

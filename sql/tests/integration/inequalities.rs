@@ -58,7 +58,7 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
 
 pub const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 48] = [
+const CONDITIONS: [&str; 57] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -107,6 +107,15 @@ const CONDITIONS: [&str; 48] = [
     "NOT (a.y < b.x OR a.x >= b.y OR a.k = b.k)",
     "NOT (a.d < b.d OR a.d > b.d + 1)",
     "a.id < 40 AND a.id BETWEEN COALESCE(b.x, a.id) AND COALESCE(b.y, a.x, 0)",
+    "ABS(a.m - b.m) / NULLIF(b.m, 0) < 0.05 AND a.id < 40",
+    "a.x / NULLIF(b.y, 0) = 2",
+    "a.x / NULLIF(b.m, 0) BETWEEN -1.5 AND -1.25",
+    "(a.d - b.d) / b.d BETWEEN -0.1 AND 0",
+    "CAST(a.d AS FLOAT) / CAST(b.x AS FLOAT) > 3",
+    "TIMESTAMPDIFF(SECOND, a.ts, b.ts) / 3 = 0",
+    "a.x BETWEEN b.x AND b.x + 2 OR a.y BETWEEN b.y - 1 AND b.y",
+    "a.id < 40 AND (a.x BETWEEN b.x AND b.y OR b.x BETWEEN a.x AND a.y OR a.k = b.y)",
+    "a.id < 40 AND a.x BETWEEN SYMMETRIC b.x AND b.y",
 ];
 
 /// The same condition, in which no inequality can be found.

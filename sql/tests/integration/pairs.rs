@@ -551,6 +551,7 @@ fn values_of_different_types_are_sorted_without_pairs() {
         ("b.`day` < a.ts", "b.`day` DESC"),
         ("a.fine <= b.ts", "b.ts"),
         ("CAST(b.ts AS DATE) <= a.`day`", "b.ts DESC"),
+        ("CAST(b.ts AS DATE) < a.`day`", "CAST(b.ts AS DATE) DESC"),
         ("CAST(b.fine AS TIMESTAMP(0)) > a.ts", "b.fine"),
         ("b.ts <= CAST(a.ts AS TIMESTAMP_LTZ(3))", ""),
         ("CAST(b.ts AS TIMESTAMP(0)) <= a.ts", "b.ts DESC"),

@@ -17,6 +17,8 @@ fn an_error_that_passes_fails_no_job() {
         "SELECT item, JSON_OBJECTAGG(KEY name VALUE id) FROM named GROUP BY item",
         "SELECT MAP[name, id], JSON_OBJECT(KEY name VALUE id) FROM named",
         "SELECT SUM(CAST(COALESCE(SUBSTRING(name, 2), '') AS INT)) FROM named",
+        "SELECT id, n FROM named, UNNEST(CAST(SPLIT(COALESCE(SUBSTRING(name, 2), 'x'), ',') AS ARRAY<INT>)) AS u (n)",
+        "SELECT JSON_VALUE(COALESCE(JSON_ARRAY(name), ''), '$[0]' ERROR ON ERROR) FROM named",
         "SELECT item, CAST(1E0 / COUNT(name) AS DECIMAL(9, 4)) FROM named GROUP BY item",
         "SELECT item, JSON_OBJECTAGG(KEY 'id' VALUE id), COUNT(*) FROM moved GROUP BY item",
         "SELECT item, SINGLE_VALUE(id), SINGLE_VALUE(ARRAY[id]), SINGLE_VALUE(DISTINCT item) FROM moved GROUP BY item",
@@ -49,5 +51,18 @@ fn an_error_that_lasts_fails_its_job() {
     ] {
         let error = FOUR_TASKS.table(TABLES, query).unwrap_err();
         assert!(error.contains(reason), "{query}: {error}");
+    }
+}
+
+#[test]
+fn a_padded_row_violates_not_null_only_if_it_stays() {
+    for columns in ["id BIGINT, name STRING NOT NULL", "id BIGINT, name STRING PRIMARY KEY NOT ENFORCED"] {
+        let setup = format!("{TABLES} CREATE TABLE o ({columns}) WITH ('connector' = 'blackhole');");
+        let insert =
+            |query: &str| SINGLE_ROWS.execute(&setup, &format!("INSERT INTO o {query}")).unwrap().map(drop);
+        assert_eq!(insert("SELECT id, name FROM named"), Ok(()));
+        assert_eq!(insert("SELECT id, MAX(name) FROM named GROUP BY id"), Ok(()));
+        let error = insert("SELECT id, NULLIF(name, 'n7') FROM named").unwrap_err();
+        assert!(error.contains("column 'name' of table 'o' is NOT NULL"), "{error}");
     }
 }

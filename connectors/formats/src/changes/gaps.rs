@@ -1,7 +1,8 @@
 //! Finds the values that a change lacks. Without this, a placeholder or a null would be stored in their place.
 
 use flott_connectors::OnBadRecord;
-use flott_connectors::change::untyped::Row;
+use flott_connectors::change::untyped::{Row, has_bytes};
+use flott_dataflow::columnar::RowKind;
 use flott_schema::Result;
 use flott_types::Type;
 
@@ -30,6 +31,10 @@ pub struct Gaps {
     has_had_value: Vec<bool>,
     /// Whether a row has had a null as a member, which shows that its writer leaves none out.
     spells_nulls: bool,
+    /// The table of Maxwell's last insert.
+    table: String,
+    /// The columns of text or bytes in which that row had a value.
+    long_columns: Vec<usize>,
     /// The columns of bytes whose values might all have been hexadecimal digits so far.
     pub(super) maybe_hex: Vec<usize>,
 }
@@ -43,6 +48,8 @@ impl Gaps {
             omits_nulls,
             has_had_value: vec![false; format.columns.len()],
             spells_nulls: false,
+            table: String::new(),
+            long_columns: Vec::new(),
             maybe_hex: Vec::new(),
         })
     }
@@ -70,7 +77,12 @@ impl Gaps {
     }
 
     /// For the open row. Hexadecimal digits are also valid Base64, of other bytes.
-    pub fn check_base64(&mut self, rows: &Builder, image: Row<'_>) -> Result<(), String> {
+    pub fn check_base64(
+        &mut self,
+        rows: &Builder,
+        image: Row<'_>,
+        schema: Option<&str>,
+    ) -> Result<(), String> {
         let mut found = None;
         if self.maybe_hex.iter().any(|at| rows.children[*at].has_value(rows.len())) {
             image.each_member(|name, value| {
@@ -79,7 +91,9 @@ impl Gaps {
                     return;
                 };
                 let is_hex = digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-                if !is_hex || digits.len() % 2 == 1 || !self.is_read(&rows.names[self.maybe_hex[at]]) {
+                let is_base64 =
+                    !is_hex || digits.len() % 2 == 1 || schema.is_some_and(|it| has_bytes(it, name));
+                if is_base64 || !self.is_read(&rows.names[self.maybe_hex[at]]) {
                     self.maybe_hex.remove(at);
                 } else if !matches!(digits.len(), 0 | 4) {
                     // Of all groups of four letters in Base64, one in 256 has only such digits.
@@ -95,12 +109,33 @@ impl Gaps {
         })
     }
 
-    /// For each open row of Maxwell. Whether the writer is known to leave out no nulls.
-    pub fn spells_nulls(&mut self, rows: &Builder, image: Row<'_>) -> Result<bool, String> {
-        if !self.spells_nulls && rows.children.iter().any(|column| is_null(column, rows.len())) {
+    /// For each open row of Maxwell. With `NOBLOB`, an insert is whole, and an update lacks the long values that stay.
+    pub fn check_long_values(
+        &mut self,
+        rows: &Builder,
+        (kind, image): (RowKind, Row<'_>),
+        table: &str,
+        remedy: &str,
+    ) -> Result<(), String> {
+        let is_null = |at: &usize| is_null(&rows.children[*at], rows.len());
+        if !self.spells_nulls && (0..rows.children.len()).any(|at| is_null(&at)) {
             Row { changed: None, ..image }.each_member(|_, value| self.spells_nulls |= value == "null")?;
         }
-        Ok(self.spells_nulls)
+        if kind == RowKind::Insert {
+            let is_long =
+                |at: &usize| matches!(rows.children[*at].ty, Type::String | Type::Bytes) && !is_null(at);
+            table.clone_into(&mut self.table);
+            self.long_columns.clear();
+            self.long_columns.extend((0..rows.children.len()).filter(is_long));
+        } else if kind == RowKind::UpdateAfter
+            && self.spells_nulls
+            && !self.omits_nulls
+            && self.table == table
+        {
+            let nulls = self.long_columns.iter().filter(|at| is_null(at));
+            return self.check_present(nulls.map(|at| &rows.names[*at]).collect(), image, remedy);
+        }
+        Ok(())
     }
 
     /// For the open row, which is a new one.
@@ -144,25 +179,26 @@ impl Gaps {
         Ok(())
     }
 
-    /// For each open row of a tool that may leave out unchanged columns. That is an error for the columns of a `needed` type.
+    /// For each open row of a tool that may leave out unchanged columns. With a `remedy`, that is an error.
     pub fn check_columns(
         &mut self,
         rows: &Builder,
         image: Row<'_>,
-        needed: impl Fn(&Type) -> bool,
-        remedy: &str,
+        remedy: Option<&str>,
     ) -> Result<(), String> {
         let mut lost = Vec::new();
         for (at, column) in rows.children.iter().enumerate() {
             self.has_had_value[at] |= column.has_value(rows.len());
-            if needed(&column.ty)
-                && !self.omits_nulls
-                && self.has_had_value[at]
-                && is_null(column, rows.len())
+            if remedy.is_some() && !self.omits_nulls && self.has_had_value[at] && is_null(column, rows.len())
             {
                 lost.push(&rows.names[at]);
             }
         }
+        self.check_present(lost, image, remedy.unwrap_or_default())
+    }
+
+    /// Fails unless a row has those of some columns that are read.
+    fn check_present(&self, mut lost: Vec<&String>, image: Row<'_>, remedy: &str) -> Result<(), String> {
         if !lost.is_empty() {
             // Members usually come in the order of the columns, so most are found at the end.
             lost.reverse();

@@ -40,6 +40,7 @@ pub struct Changes {
     finder: Option<Box<Finder>>,
     #[doc(hidden)]
     pub gaps: Gaps,
+    pub(crate) reads_hex: bool,
     tool: Tool,
     events: Events,
     zone: ZoneId,
@@ -58,15 +59,15 @@ pub struct Changes {
 impl Changes {
     pub fn new(tool: Tool, format: &Declared<'_>) -> Result<Self> {
         let (options, mut declared, mut filters) = (format.options, Columns::new(), [None, None]);
-        let mut gaps = Gaps::new(format, format.flag("encode.ignore-null-fields")?)?;
+        let (mut gaps, mut is_hex) = (Gaps::new(format, format.flag("encode.ignore-null-fields")?)?, None);
         match tool {
             Tool::Debezium => {
                 // Detected in each message.
                 format.flag("schema-include")?;
                 let modes = [("precise", true), ("string", false), ("double", false)];
                 let is_precise = options.choice(&format.key("decimal.handling.mode"), &modes)? == Some(true);
-                let modes = [("bytes", false), ("base64", false), ("base64-url-safe", false), ("hex", true)];
-                let is_hex = options.choice(&format.key("binary.handling.mode"), &modes)?;
+                let modes = [("bytes", false), ("base64", false), ("hex", true)];
+                is_hex = options.choice(&format.key("binary.handling.mode"), &modes)?;
                 let kind = |ty: &Type| match ty {
                     Type::Decimal(_, scale) if is_precise => Some(Kind::Decimal((*scale).into())),
                     Type::Bytes if is_hex == Some(true) => Some(Kind::Hex),
@@ -108,6 +109,7 @@ impl Changes {
             wanted: Vec::new(),
             finder: None,
             gaps,
+            reads_hex: is_hex == Some(true),
             tool,
             events,
             zone: format.zone,
@@ -203,7 +205,7 @@ impl Changes {
                 values::read_row(json, *tool, row, &mut rows.row).map_err(Undecodable)?;
             }
             gaps.check_key(&rows.row, row).map_err(Undecodable)?;
-            gaps.check_base64(&rows.row, row).map_err(Undecodable)?;
+            gaps.check_base64(&rows.row, row, event.schema).map_err(Undecodable)?;
             match (*tool, kind) {
                 // What a snapshot has read is in the table, whatever it looks like.
                 (Tool::Debezium, RowKind::Insert | RowKind::UpdateAfter)
@@ -214,17 +216,16 @@ impl Changes {
                 (Tool::GoldenGate, _) => {
                     let must_be_whole =
                         kind == RowKind::UpdateAfter || kind == RowKind::UpdateBefore && !*is_keyed;
-                    gaps.check_columns(&rows.row, row, |_| must_be_whole, GOLDEN_GATE_REMEDY)
+                    gaps.check_columns(&rows.row, row, must_be_whole.then_some(GOLDEN_GATE_REMEDY))
                 }
-                // With whole rows in the log, an update has `old`. With `NOBLOB` it has that too, but no unchanged long values.
+                // With whole rows in the log, an update has `old`.
                 (Tool::Maxwell, _) => {
-                    let spells_nulls = gaps.spells_nulls(&rows.row, row).map_err(Undecodable)?;
-                    let needed = |ty: &Type| {
-                        kind == RowKind::UpdateAfter
-                            && (event.before.is_none()
-                                || spells_nulls && matches!(ty, Type::String | Type::Bytes))
-                    };
-                    gaps.check_columns(&rows.row, row, needed, MAXWELL_REMEDY)
+                    let must_be_whole = kind == RowKind::UpdateAfter && event.before.is_none();
+                    gaps.check_columns(&rows.row, row, must_be_whole.then_some(MAXWELL_REMEDY)).and_then(
+                        |()| {
+                            gaps.check_long_values(&rows.row, (kind, row), &event.table.name, MAXWELL_REMEDY)
+                        },
+                    )
                 }
                 _ => Ok(()),
             }

@@ -151,7 +151,9 @@ fn convert(value: Value<'_>, column: &mut Builder) -> Option<Result<(), String>>
         return Some(Ok(()));
     }
     if column.ty == Type::Bytes {
-        return Some(value.bytes().map(|bytes| column.bytes(&bytes)).ok_or_else(|| column.misfit(raw)));
+        let not_hex =
+            || format!("{raw:.40} is not in hexadecimal, as 'debezium-json.binary.handling.mode' says");
+        return Some(value.bytes().map(|bytes| column.bytes(&bytes)).ok_or_else(not_hex));
     }
     if column.ty.is_numeric() {
         (matches!(kind, Kind::Decimal(_)) || raw.starts_with('{')).then_some(())?;

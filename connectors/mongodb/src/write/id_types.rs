@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use flott_connector_base::columns::Cells;
 use flott_schema::encoding::unhex;
-use flott_schema::{ErrorKind, Result};
+use flott_schema::{Error, ErrorKind, Result};
 use mongodb::bson::oid::ObjectId;
 use mongodb::bson::spec::BinarySubtype;
 use mongodb::bson::{Binary, Bson, Document, RawBsonRef, doc};
@@ -67,23 +67,26 @@ fn each_id(
 impl IdTypes {
     /// A user who may not read the collection gets Flink's types.
     pub fn of(place: (&Collection, &Connection)) -> Result<Self> {
-        let has = |low: Bson, high: Bson, fits: fn(&str) -> bool| {
-            let mut is_found = false;
-            each_id(place, doc! { "$gte": low, "$lte": high }, |id| is_found |= id.as_str().is_none_or(fits))
-                .map(|()| is_found)
+        // Whether one of the first ids of a range fits, and whether there may be more.
+        let search = |low: Bson, high: Bson, fits: fn(&str) -> bool| {
+            let (mut is_found, mut count) = (false, 0);
+            each_id(place, doc! { "$gte": low, "$lte": high }, |id| {
+                (is_found, count) = (is_found || id.as_str().is_none_or(fits), count + 1)
+            })?;
+            Ok::<_, Error>([is_found, count == IDS_MAX])
         };
-        let has_texts = |fits| has("0".into(), "g".into(), fits);
-        let stored = |has_other: bool, has_usual: &dyn Fn() -> Result<bool>| match has_other {
-            true => has_usual().map(|has_usual| if has_usual { Stored::Both } else { Stored::Other }),
+        let texts = |fits| search("0".into(), "g".into(), fits);
+        let stored = |[has_other, _]: [bool; 2], usual: &dyn Fn() -> Result<[bool; 2]>| match has_other {
+            true => usual().map(|found| if found == [false; 2] { Stored::Other } else { Stored::Both }),
             false => Ok(Stored::Usual),
         };
         let found = || -> Result<Self> {
             let [first, last] = [0, u8::MAX].map(|byte| Bson::from(ObjectId::from_bytes([byte; 12])));
-            let has_object_ids = || has(first.clone(), last.clone(), |_| false);
-            let has_uuids = has(binary(vec![0; 16]), binary(vec![u8::MAX; 16]), |_| false)?;
+            let object_ids = || search(first.clone(), last.clone(), |_| false);
+            let uuids = search(binary(vec![0; 16]), binary(vec![u8::MAX; 16]), |_| false)?;
             Ok(IdTypes {
-                digits: stored(has_texts(|text| object_id(text).is_some())?, &has_object_ids)?,
-                uuids: stored(has_uuids, &|| has_texts(|text| uuid(text).is_some()))?,
+                digits: stored(texts(|text| object_id(text).is_some())?, &object_ids)?,
+                uuids: stored(uuids, &|| texts(|text| uuid(text).is_some()))?,
             })
         };
         found().or_else(|error| if error.kind() == ErrorKind::Io { Err(error) } else { Ok(Self::default()) })

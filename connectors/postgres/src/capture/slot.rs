@@ -182,8 +182,10 @@ pub fn await_writers(connection: &mut Connection, stop: &Stop) -> Result<()> {
 
 /// Waits only for those whose commit may be in the log. A job's own sink may be among the others, and wait for the caller.
 pub fn await_commits(connection: &mut Connection, stop: &Stop) -> Result<()> {
-    // The state of another role's session is hidden.
-    await_transactions(connection, "coalesce(state LIKE 'idle in%', application_name = 'flott')", stop)
+    // The state of another role's session is hidden. A session that waits for a lock may wait for that sink.
+    let exempt = "coalesce(nullif(state, 'disabled') LIKE 'idle in%', application_name = 'flott') \
+        OR pid IN (SELECT pid FROM pg_locks WHERE NOT granted)";
+    await_transactions(connection, exempt, stop)
 }
 
 /// A transaction no longer counts once its row of `pg_stat_activity` has met the condition `exempt`.
@@ -193,7 +195,8 @@ fn await_transactions(connection: &mut Connection, exempt: &str, stop: &Stop) ->
     connection.query("SELECT txid_current()")?;
     let sql = format!(
         "SELECT id FROM txid_snapshot_xip(txid_current_snapshot()) id WHERE NOT EXISTS (SELECT FROM pg_stat_activity \
-         WHERE backend_xid::text::int8 = id % 4294967296 AND (datname <> current_database() OR {exempt}))"
+         WHERE backend_xid::text::int8 = id % 4294967296 AND (datname <> current_database() OR {exempt})) \
+         AND NOT EXISTS (SELECT FROM pg_prepared_xacts WHERE transaction::text::int8 = id % 4294967296 AND database <> current_database())"
     );
     let server = connection.server().to_string();
     let mut open =

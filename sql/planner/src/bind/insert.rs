@@ -2,6 +2,7 @@
 
 mod constraints;
 mod outlet;
+mod padded;
 mod steps;
 
 use arrow_array::ArrayRef;
@@ -137,6 +138,11 @@ impl Binder<'_> {
                 .map(|at| Expr::call("IS NOT NULL", vec![rel.column(*at)]))
                 .collect::<Result<_>>()?;
             rel = rel.filter(conditions);
+        } else if rel.is_bounded
+            && planner.settings.awaits_invalid_values()
+            && planner.settings.dead_letter_table.is_none()
+        {
+            rel = padded::checked(rel, &sink.info.name, not_null.iter().map(|at| (*at, targets[*at].0)))?;
         }
         Ok((Sink { not_null, on_conflict: insert.on_conflict, ..sink }, rel))
     }

@@ -15,9 +15,11 @@ use flott_schema::Result;
 use flott_table::join::{reversed, successors, with_ties};
 use flott_types::{Type, ZoneId};
 
+use super::branches::has_keyed_branches;
 use super::consequences::consequences;
 use super::distances::{Slack, excesses};
 use super::inequality::Inequality;
+use super::relaxations::relaxations;
 use crate::exprs::{
     ExprExt, all_of, columns, conjuncts, inequalities, is_constant, is_exact, is_safe, widens, without_casts,
 };
@@ -123,16 +125,23 @@ pub fn bounds(
     zone: ZoneId,
 ) -> Result<[Option<Bound>; 2]> {
     let is_sliced = |one: &Expr| columns([one]).iter().any(|at| sliced.contains(at));
-    let mut all = Vec::new();
-    for one in consequences(condition).iter().filter(|one| one.is_deterministic() && !is_sliced(one)) {
-        let plain = |first: Inequality| Implied {
-            tie_breaker: first.tie_breaker(one, left_width).map(Implied::of).map(Box::new),
-            ..Implied::of(first)
-        };
-        all.extend(
-            Inequality::implied_by(one, left_width).map(plain).chain(distances(one, left_width, zone)),
-        );
-        all.extend(prefix(one, left_width).into_iter().flatten().chain(open_end(one, left_width)));
+    let implied = |conditions: Vec<Expr>| {
+        let mut all = Vec::new();
+        for one in conditions.iter().filter(|one| one.is_deterministic() && !is_sliced(one)) {
+            let plain = |first: Inequality| Implied {
+                tie_breaker: first.tie_breaker(one, left_width).map(Implied::of).map(Box::new),
+                ..Implied::of(first)
+            };
+            all.extend(
+                Inequality::implied_by(one, left_width).map(plain).chain(distances(one, left_width, zone)),
+            );
+            all.extend(prefix(one, left_width).into_iter().flatten().chain(open_end(one, left_width)));
+        }
+        all
+    };
+    let mut all = implied(consequences(condition));
+    if all.iter().all(|one| one.larger == all[0].larger) && !has_keyed_branches(condition, left_width) {
+        all.extend(implied(relaxations(condition, left_width)));
     }
     let [less, more] =
         [1, 0].map(|larger| Vec::from_iter(all.iter().filter(|one| one.larger == larger).take(CHOICES_MAX)));

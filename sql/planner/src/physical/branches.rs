@@ -158,6 +158,11 @@ mod tests {
             ("GREATEST(a1, b1) < LEAST(a2, b2)", true, 0),
             ("(a1 = b1 OR a2 = b2) AND a3 BETWEEN b3 AND b3 + 1", true, 0),
             ("(a1 = b1 OR a2 = b2) AND a3 = COALESCE(b3, a3)", true, 2),
+            ("ABS(a1 - b1) / b1 < 0.01", true, 0),
+            ("a1 / b1 BETWEEN 2 AND 3", true, 0),
+            ("a1 BETWEEN b1 AND b2 OR a2 BETWEEN b1 AND b2", true, 0),
+            ("a1 BETWEEN SYMMETRIC b1 AND b2", true, 0),
+            ("(a1 = b1 OR a2 = b2) AND a3 / b3 BETWEEN 2 AND 3", false, 2),
             ("a1 * b1 > 9", false, 0),
         ] {
             let mut rel = stream(&format!("SELECT * FROM a FULL JOIN b ON {on}"));

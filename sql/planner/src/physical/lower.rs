@@ -37,9 +37,10 @@ fn leaf(rel: &Rel, kind: &'static str, detail: String, step: Step) -> Node {
     Node { names, types, is_bounded: rel.is_bounded, ..Node::new(kind, detail, step, Vec::new()) }
 }
 
+/// As `Plan::may_pass` asks of the nodes.
 fn is_of_scan(rel: &Rel) -> bool {
     match rel.op {
-        Op::Calc { .. } | Op::Union | Op::Unnest(_) => rel.inputs.iter().all(is_of_scan),
+        Op::Calc { .. } | Op::Rank { .. } | Op::Union | Op::Unnest(_) => rel.inputs.iter().all(is_of_scan),
         _ => matches!(rel.op, Op::Scan(_)),
     }
 }

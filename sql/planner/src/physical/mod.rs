@@ -42,6 +42,7 @@ mod plan;
 mod prefilter;
 mod pushdown;
 mod rank;
+mod relaxations;
 mod remember;
 mod reuse;
 mod runtime_filters;

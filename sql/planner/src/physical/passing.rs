@@ -83,7 +83,10 @@ impl Plan {
     fn has_rows_of_scans(&self, at: usize) -> bool {
         let (node, inputs) = &self.nodes[at];
         let relays = match &node.step {
-            Step::Stateful { spec, .. } => matches!(spec, PlannedOperator::Convert { .. }),
+            Step::Stateful { spec, .. } => matches!(
+                spec,
+                PlannedOperator::Convert { .. } | PlannedOperator::Rank(_) | PlannedOperator::FirstRow(_)
+            ),
             step => matches!(step, Step::Scan(_) | Step::Calc { .. } | Step::Union | Step::Unnest(_)),
         };
         relays && inputs.iter().all(|input| self.has_rows_of_scans(*input))
@@ -273,9 +276,14 @@ impl Judge {
             (0..rows).try_for_each(|_| dead_letters::send(&self.ctx.metrics, letter.clone()))?;
         }
         let error = |one: &Failure| {
-            ErrorCode::InvalidValue
-                .error(one.message.split(SEPARATOR).next().unwrap_or_default())
-                .with_labels(one.labels.clone())
+            let message = one.message.split(SEPARATOR).next().unwrap_or_default();
+            // Leaving out the retraction of a row that has gone on would keep that row.
+            let origin = if one.rows < 0 {
+                "; that is an old row, perhaps from before the query was edited, so change the query to accept it"
+            } else {
+                ""
+            };
+            ErrorCode::InvalidValue.error(format!("{message}{origin}")).with_labels(one.labels.clone())
         };
         self.due_ms = i64::MAX;
         self.all().next().map(error).map_or(Ok(()), Err)

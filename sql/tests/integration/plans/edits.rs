@@ -253,3 +253,21 @@ fn a_scan_that_has_finished_cannot_become_endless_and_reads_no_other_files() {
     let other = script("").replace(&path, &format!("{path}/1.csv"));
     check(&job.path, &other, &["kept .. table 'f' name other data, which is not read"]).unwrap();
 }
+
+#[test]
+fn a_new_filter_deletes_an_older_row_that_no_longer_passes() {
+    // Each key's sum is zero in the snapshot, and its next change is its last.
+    let script = |rate, having: &str| {
+        format!(
+            "{} CREATE TABLE keyed (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ('connector' = 'print'); {}",
+            tables(rate),
+            set_of(&format!(
+                "{SUMS} INSERT INTO keyed SELECT k, SUM(id / 394) FROM t WHERE id <= 7 OR id >= 394 GROUP BY k {having};"
+            ))
+        )
+    };
+    let job = Killed::when(&script(20, ""), |_| true);
+    let output = job.restore(&script(FAST, "HAVING SUM(id / 394) < 1"));
+    let lines = String::from_utf8_lossy(&output.stdout);
+    assert!((0..7).all(|k| lines.contains(&format!("-D[{k}, 0]"))), "{output:?}");
+}

@@ -1,8 +1,8 @@
 //! A table's columns in the order of its row images, with what the log does not say about them by default.
 
+use flott_connectors::change::tokens::{Words, tokens};
 use serde::{Deserialize, Serialize};
 
-use super::tokens::{Words, tokens};
 use crate::values::{Charset, Description, Kind};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

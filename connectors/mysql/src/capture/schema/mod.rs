@@ -6,7 +6,6 @@ mod layout;
 mod statement;
 #[cfg(test)]
 mod tests;
-mod tokens;
 
 pub use layout::{Definition, Layout, same_name};
 pub use statement::{Alteration, Body, Scope, SqlMode, Statement, TableName};

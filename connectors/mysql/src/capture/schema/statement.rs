@@ -4,10 +4,10 @@
 
 use std::fmt;
 
+use flott_connectors::change::tokens::{Token, Words, tokens};
 use serde::{Deserialize, Serialize};
 
 use super::layout::{Definition, Layout, Place, charset, same_name};
-use super::tokens::{Token, Words, tokens};
 use crate::values::Charset;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

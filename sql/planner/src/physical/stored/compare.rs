@@ -392,7 +392,14 @@ impl Comparison<'_> {
         } else if lost.is_empty() && self.new.sinks[at].iter().all(is_added) {
             mapping.start_in_a_new_statement(calls(spec).is_some() && has_strays);
         } else if keys_a_sink && lost.is_empty() {
-            mapping.note = "it deletes none of the rows that were written before".into();
+            let passes_deletes = matches!(spec, Operator::Convert { spec, .. } if spec.is_by_key);
+            mapping.note = match passes_deletes {
+                true => {
+                    "of the rows that were written before, it deletes only those that the new query gives too"
+                        .into()
+                }
+                false => "it deletes none of the rows that were written before".into(),
+            };
         } else {
             mapping.doubt = Some("it is new in a statement that has run, and lacks the earlier rows".into());
         }

@@ -80,7 +80,7 @@ pub fn mirrored(name: &'static str) -> &'static str {
 }
 
 /// A cast of a time fails only some 290,000 years from now, but so may not be computed for all rows. This one compares alike.
-fn saturating(value: &Expr) -> Expr {
+pub fn saturating(value: &Expr) -> Expr {
     let is_time = |ty: &Type| matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
     match (value.as_call(), &value.ty) {
         (Some(("CAST", [time])), Type::Date | Type::Timestamp(..=6) | Type::TimestampLtz(..=6))

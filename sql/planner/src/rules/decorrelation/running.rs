@@ -10,7 +10,7 @@ use flott_table::over::{Extent, Pick};
 use flott_table::unnest::Collection;
 use flott_types::Type;
 
-use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, SATURATING_CAST, computed, equal};
+use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, SATURATING_CAST, computed, equal, saturating};
 use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate, widens};
 use crate::logical::{Aggregate, Analytic, Op, Order, Over, Rel, Role, Unnest, narrowed};
 use crate::settings::Revision;
@@ -111,14 +111,17 @@ impl Outer<'_> {
     /// Whether an expression over the part's columns is the compared value. The part may have computed a copy of that.
     fn is_compared(&self, part: &Lifted, value: &Expr, compared: &Expr) -> bool {
         let (mut both, mut rel) = ([self.local(part, value), compared.clone()], &part.rel);
+        let are_equal = |[value, compared]: &[Expr; 2]| {
+            value == compared || self.settings.sorts_cast_values() && saturating(value) == *compared
+        };
         while let Op::Calc { project, .. } = &rel.op
-            && both[0] != both[1]
+            && !are_equal(&both)
             && self.settings.spares_more_pairs()
             && both.iter().all(|value| value.can_inline(project))
         {
             (both, rel) = (both.map(|value| value.inline(project)), &rel.inputs[0]);
         }
-        both[0] == both[1] && both[0].is_deterministic()
+        are_equal(&both) && both[0].is_deterministic()
     }
 
     /// The same, but the compared value may also be a cast of it that keeps its order, and perhaps makes ties.

@@ -1,4 +1,4 @@
-//! The words of a statement in the log.
+//! The words of a statement in MySQL's log.
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Token {
