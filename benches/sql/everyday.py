@@ -240,11 +240,6 @@ QUERIES = [
     ("mixed: an as-of join of days and times", "hot", OF_DAYS),
     ("mixed: that as-of join in batch mode", "batch", OF_DAYS),
     (
-        "mixed: a cast that fails for each padded row",
-        "even",
-        "SELECT SUM(CAST(COALESCE(SUBSTRING(b.s, 2), '') AS INT)) AS n FROM t0 a LEFT JOIN t1 b ON a.ts = b.ts",
-    ),
-    (
         "growing: a pattern of three steps whose last never comes",
         "hot",
         """SELECT * FROM t0 MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES C.n AS n PATTERN (A X*? B Y*? C)

@@ -46,6 +46,8 @@ class Row:
     _is_positional = False
 
     def __init__(self, *values: Any, **named: Any) -> None:
+        if values and named and not self._is_positional:
+            raise ValueError("a Row takes its values by position or by name, not both")
         own = self.__dict__
         own["_values"], own["_fields"] = [*(values or named.values())], [*named]
 
@@ -70,6 +72,11 @@ class Row:
         own = self.__dict__
         return named_row, (own["_fields"], own["_values"]), own if len(own) > PLAIN_ROW_SIZE else None
 
+    def __copy__(self) -> Row:
+        row = object.__new__(Row)
+        row.__dict__.update(self.__dict__, _values=list(self._values))
+        return row
+
     def __contains__(self, value: object) -> bool:
         is_name = isinstance(value, str) and value in self._fields
         return is_name or (self._is_positional or not self._fields) and value in self._values
@@ -84,6 +91,8 @@ class Row:
         return set(self._fields) == set(names)
 
     def as_dict(self, recursive: bool = False) -> dict[str, Any]:
+        if self._values and not self._fields and not self._is_positional:
+            raise TypeError("this Row has no names; make it as Row(name=value)")
         return dict(zip(self._fields, map(with_dicts, self._values) if recursive else self._values))
 
     def get_fields_by_names(self, names: Sequence[str]) -> list[Any]:

@@ -1,5 +1,6 @@
 """Corners in which a job must give what PyFlink 2.3 gives."""
 
+import copy
 import enum
 import operator
 import pickle
@@ -21,7 +22,7 @@ from flott import datastream as ds
 from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS, PagedMap
-from flott.tableapi import EnvironmentSettings, StreamTableEnvironment, TableEnvironment, col, lit
+from flott.tableapi import ChangelogMode, EnvironmentSettings, StreamTableEnvironment, TableEnvironment, col, lit
 from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf, udf
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
@@ -635,3 +636,60 @@ def test_a_table_keeps_the_meaning_of_its_names(env):
     tables.execute_sql("CREATE OR REPLACE VIEW numbers AS SELECT 2 AS n")
     with pytest.warns(flott.SqlWarning, match="'numbers' has been dropped or changed"):
         rows_of(derived)
+
+
+def test_a_row_loses_no_value():
+    row = Row.of_kind(RowKind.DELETE, name="ada", n=5)
+    other = copy.copy(row)
+    other.n = -5
+    assert (row.n, other.n, other.get_row_kind()) == (5, -5, RowKind.DELETE)
+    with pytest.raises(TypeError, match="no names"):
+        Row("ada", 5).as_dict()
+    with pytest.raises(ValueError, match="not both"):
+        Row("ada", n=5)
+
+
+def test_upserts_keep_the_deletes_of_a_filter_and_inserts_take_no_retraction(env):
+    env.set_parallelism(1)
+    tables, type = StreamTableEnvironment.create(env), Types.ROW_NAMED(["k", "v"], [Types.STRING(), Types.INT()])
+    tables.get_config().set("table.exec.batch-size", 1)
+
+    def slowly():
+        for value in (1, 10):
+            yield Row("a", value)
+            time.sleep(0.5)
+
+    def kinds(having):
+        table = tables.sql_query(f"SELECT k, SUM(v) AS s FROM w GROUP BY k {having}")
+        changes = tables.to_changelog_stream(table, changelog_mode=ChangelogMode.upsert())
+        return [str(row.get_row_kind()) for row in changes.execute_and_collect()]
+
+    tables.create_temporary_view("w", tables.from_data_stream(env.from_source(slowly, type_info=type)))
+    # The two rows may come in one batch.
+    assert kinds("") in (["+I", "+U"], ["+I"])
+    assert kinds("HAVING SUM(v) < 5") in (["+I", "-D"], [])
+    changes = env.from_collection([Row("a", 1), Row.of_kind(RowKind.DELETE, "a", 1)], type)
+    with pytest.raises(flott.Error, match="use from_changelog_stream"):
+        list(tables.from_data_stream(changes).execute().collect())
+
+
+def test_own_assigners_and_functions_of_windows_are_called(env):
+    class Shifted(ds.TumblingEventTimeWindows):
+        def assign_windows(self, element, timestamp, context):
+            start = ds.TimeWindow.get_window_start_with_offset(timestamp, 5, 10)
+            return [ds.TimeWindow(start, start + 10)]
+
+    class Count(ds.WindowFunction):
+        def apply(self, key, window, inputs):
+            yield window.start, self.process(inputs)
+
+        def process(self, inputs):
+            return len(list(inputs))
+
+    class Own(ds.TimestampAssigner):
+        def extract_timestamp(self, value, record_timestamp):
+            return value
+
+    times = ds.WatermarkStrategy.for_monotonous_timestamps().with_timestamp_assigner(Own())
+    windows = env.from_collection([6, 12]).assign_timestamps_and_watermarks(times).key_by(lambda _: 0).window(Shifted(10, 0))
+    assert list(windows.apply(Count()).execute_and_collect()) == [(5, 2)]

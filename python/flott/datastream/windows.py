@@ -36,6 +36,10 @@ class TimeWindow(Window):
     def max_timestamp(self) -> int:
         return self.end - 1
 
+    @staticmethod
+    def get_window_start_with_offset(timestamp: int, offset: int, window_size: int) -> int:
+        return timestamp - (timestamp - offset) % window_size
+
     def namespace(self) -> bytes:
         return SPAN.pack(b"T", self.start, self.end)
 

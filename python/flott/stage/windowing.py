@@ -11,6 +11,7 @@ from flott_host.pyflink import Metrics, Refusal
 
 from ..datastream.common import OutputTag, Refusing, TimeDomain
 from ..datastream.descriptors import StateDescriptor
+from ..datastream.functions import AllWindowFunction, WindowFunction
 from ..datastream.triggers import EventTimeTrigger, Trigger, TriggerResult
 from ..datastream.windows import (
     CountSlidingWindowAssigner,
@@ -64,7 +65,8 @@ class Windows(Operator):
         windowing = Windowing(self, ports)
         ports.on_timer = windowing.on_timer
         is_plain = type(self.trigger) is EventTimeTrigger and not self.lateness_ms and self.assigner.is_event_time()
-        return [windowing.add_to_plain if is_plain and isinstance(self.assigner, SlidingWindows) else windowing.add]
+        slides = type(self.assigner).assign_windows is SlidingWindows.assign_windows
+        return [windowing.add_to_plain if is_plain and slides else windowing.add]
 
 
 class WindowContext(Refusing):
@@ -224,7 +226,7 @@ class Windowing:
             key, elements = [self.task.current_key()] if spec.has_key else [], contents if spec.aggregate is None else [contents]
             if isinstance(elements, ListView):
                 elements = elements.as_list_if_small()
-            if hasattr(spec.function, "process"):
+            if hasattr(spec.function, "process") and not isinstance(spec.function, (WindowFunction, AllWindowFunction)):
                 self.ports.emit_all(spec.function.process(*key, self.context, elements))
             else:
                 self.ports.emit_all(getattr(spec.function, "apply", spec.function)(*key, window, elements))

@@ -106,6 +106,27 @@ def to_stream(view: str, schema: ResolvedSchema, with_kinds: bool) -> tuple[Quer
     return query, Types.ROW_NAMED(names, types)
 
 
+def ends_in_grouping(plan: str) -> bool:
+    """Whether an old row is always followed by the new row of its key. Behind a filter or a join it may be the last."""
+    steps = (step for step in re.findall(r"(?m)^\s*#\d+ (.*)", plan) if not step.startswith("Calc(") or "where=[" in step)
+    return next(steps, "").startswith("GroupAggregate(")
+
+
+def as_upsert(row: Row) -> Row:
+    if row.get_row_kind() is RowKind.UPDATE_BEFORE:
+        row.set_row_kind(RowKind.DELETE)
+    return row
+
+
+def of_inserts(fields: Callable[[Any], Sequence[Any]]) -> Callable[[Any], Sequence[Any]]:
+    def checked(row: Any) -> Sequence[Any]:
+        if type(row) is Row and row._kind is not RowKind.INSERT:
+            raise ValueError(f"a table of inserts has got the change {row.get_row_kind()}; use from_changelog_stream")
+        return fields(row)
+
+    return checked
+
+
 def schema_of_fields(type: TypeInformation, fields: Sequence[Any]) -> tuple[Schema, list[Expression]]:
     """For the older form of from_data_stream, whose expressions select or rename fields, and add times."""
     schema, selected, own = Schema(), [], [name for name, _ in type.columns()]
@@ -132,7 +153,7 @@ def from_stream(stream: DataStream[Any], schema: Schema, with_kinds: bool, is_ba
         raise ValueError(f"the stream has no field '{unknown[0]}'; its fields are {', '.join(dict(columns))}")
     fields = type.fields()
     definitions = columns + [(KIND, "STRING")] * with_kinds
-    kept = Columns(definitions, (lambda row: (*fields(row), row.get_row_kind().name)) if with_kinds else fields, {})
+    kept = Columns(definitions, (lambda row: (*fields(row), row.get_row_kind().name)) if with_kinds else of_inserts(fields), {})
     watermark = None if is_batch else schema._watermark
     is_inherited = bool(watermark and "SOURCE_WATERMARK" in watermark[1].upper())
 

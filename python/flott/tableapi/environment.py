@@ -376,7 +376,11 @@ class StreamTableEnvironment(TableEnvironment):
         if target_schema:
             raise Unsupported("to_changelog_stream with a schema is not supported; select and cast the columns first")
         changes = self._to_stream(table, changelog_mode is not Mode.INSERT_ONLY)
-        return changes.filter(lambda row: row.get_row_kind() is not RowKind.UPDATE_BEFORE) if changelog_mode is Mode.UPSERT else changes
+        if changelog_mode is not Mode.UPSERT:
+            return changes
+        if conversions.ends_in_grouping(table.explain()):
+            return changes.filter(lambda row: row.get_row_kind() is not RowKind.UPDATE_BEFORE)
+        return changes.map(conversions.as_upsert, changes.get_type())
 
     def to_append_stream(self, table: Table, type_info: TypeInformation) -> DataStream[Any]:
         convert = type_info.converter() or (lambda row: row[0])

@@ -39,7 +39,7 @@ pub struct Changes {
     /// Made from them at the first message.
     finder: Option<Box<Finder>>,
     #[doc(hidden)]
-    pub gaps: Gaps,
+    pub gaps: Box<Gaps>,
     pub(crate) reads_hex: bool,
     tool: Tool,
     events: Events,
@@ -108,7 +108,7 @@ impl Changes {
             json: super::json::declared(format)?,
             wanted: Vec::new(),
             finder: None,
-            gaps,
+            gaps: gaps.into(),
             reads_hex: is_hex == Some(true),
             tool,
             events,

@@ -271,3 +271,41 @@ fn a_new_filter_deletes_an_older_row_that_no_longer_passes() {
     let lines = String::from_utf8_lossy(&output.stdout);
     assert!((0..7).all(|k| lines.contains(&format!("-D[{k}, 0]"))), "{output:?}");
 }
+
+#[test]
+fn edits_that_would_leave_wrong_rows_are_refused() {
+    let inserts = [
+        SUMS,
+        "INSERT INTO pairs SELECT x.n, COUNT(*), SUM(x.n - y.n) FROM t a JOIN t x ON a.k = x.id JOIN t y ON a.n = y.id
+           WHERE x.n <> y.n GROUP BY x.n;",
+        "INSERT INTO keyed SELECT g, COUNT(*) FROM (SELECT CAST(total AS BIGINT) AS g FROM totals) GROUP BY g;",
+    ];
+    let keyed =
+        "CREATE TABLE keyed (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ('connector' = 'print');";
+    let statements = set_of(&inserts.concat());
+    let job = Killed::when(&(tables(20) + keyed + &statements), |_| true);
+    let joined = "BEGIN INSERT INTO extra SELECT 1, 1, SUM(total * t.n) FROM t JOIN totals x ON t.k = x.k AND t.n < total;";
+    for (edited, reason) in [
+        (statements.replace("SELECT x.n", "SELECT y.n").replace("BY x.n", "BY y.n"), "its keys differ"),
+        (statements.replace("x.n - y.n", "y.n - x.n"), "accept-changed-query"),
+        (statements.replace("BEGIN", joined), "would subtract rows"),
+        (statements.replace("SELECT g,", "SELECT g / 2,"), "its key is computed otherwise"),
+    ] {
+        let lines = explained(&job.path, &(tables(FAST) + keyed), &edited).unwrap();
+        assert!(
+            lines.iter().any(|line| line.starts_with("refused") && line.contains(reason)),
+            "{edited}: {lines:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_filter_on_stored_rows_outlasts_a_second_edit() {
+    let insert = "INSERT INTO pairs SELECT a.id, b.id, c.id FROM t a JOIN t b ON a.n = b.n AND a.id <= b.id JOIN t c ON a.id + 300 = c.id";
+    let script = |rate, more: &str| tables(rate) + &set_of(&format!("{SUMS} {insert} {more};"));
+    let first = Killed::when(&script(20, ""), |_| true);
+    let recovery = format!("SET 'execution.state-recovery.path' = '{}';", first.path);
+    let second = Killed::when(&(recovery + &script(20, "WHERE a.id > 3")), |_| true);
+    let pairs = added(&second.restore(&script(FAST, "WHERE a.id > 3").replace("0 FROM", "1 FROM")), "pairs");
+    assert_eq!(pairs.iter().map(|row| row[0]).min(), Some(4));
+}

@@ -287,7 +287,8 @@ impl Comparison<'_> {
         let input = self.new.inputs(at)[side];
         let (columns, types) = (&self.new.shapes[input].columns, &self.new.node(input).types);
         let column = |term| columns.iter().take(width).position(|other| *other == term);
-        let holds_for_all = self.new.rows[input].iter().all(|branch| branch.filters.contains(&filter));
+        let holds_for_all =
+            self.new.rows[input].iter().all(|branch| branch.conditions().any(|one| one == filter));
         let given = |term| column(term).map(|at| Expr::column(offset + at, types[at].clone()));
         self.terms.over(filter, &given).filter(|_| holds_for_all)
     }
@@ -303,9 +304,9 @@ impl Comparison<'_> {
         // Rows are padded for this side. It may lack the keys that the other side lacks too.
         let other = usize::from(side == 0);
         let of_keys = self.moved(at, side, filter, (keys, 0)).filter(|_| !outer[side])?;
-        let mut others = self.new.rows[inputs[other]][0].filters.iter();
-        let same = others.find(|one| self.moved(at, other, **one, (keys, 0)).as_ref() == Some(&of_keys))?;
-        self.after(at, (spec, keys), other, *same)
+        let mut others = self.new.rows[inputs[other]][0].conditions();
+        let same = others.find(|one| self.moved(at, other, *one, (keys, 0)).as_ref() == Some(&of_keys))?;
+        self.after(at, (spec, keys), other, same)
     }
 
     fn keep(
@@ -315,7 +316,7 @@ impl Comparison<'_> {
         (spec, keys): (&Operator, usize),
         mapping: &mut StateMapping,
     ) {
-        let mut filters = self.new.shapes[at].filters.clone();
+        let (mut filters, mut guards) = (self.new.shapes[at].filters.clone(), Vec::new());
         let was_guarded = self.old.plan.guards.contains_key(&other);
         for (side, (input, before)) in self.new.inputs(at).iter().zip(self.old.inputs(other)).enumerate() {
             let Some(added) = self.added(*input, *before) else {
@@ -323,7 +324,7 @@ impl Comparison<'_> {
                     Some("other rows reach it than before, so its results would mix two queries".into());
                 continue;
             };
-            let all = self.new.rows[*input].iter().flat_map(|branch| branch.filters.clone());
+            let all = self.new.rows[*input].iter().flat_map(Branch::conditions);
             for filter in all.filter(|filter| was_guarded || added.contains(filter)).collect::<Vec<_>>() {
                 let (guard, is_new) = (self.after(at, (spec, keys), side, filter), added.contains(&filter));
                 // With one row for each key, a later row takes the place of one whose retraction is filtered out.
@@ -331,7 +332,12 @@ impl Comparison<'_> {
                     || matches!(spec, Operator::Convert { spec, .. } if spec.is_by_key);
                 match guard {
                     Some(guard) => {
-                        filters.extend(is_new.then(|| self.terms.expr(&guard, &self.new.shapes[at].columns)));
+                        let term = self.terms.expr(&guard, &self.new.shapes[at].columns);
+                        if is_new {
+                            filters.push(term)
+                        } else {
+                            guards.push(term)
+                        }
                         mapping.guard.extend(Some(guard).filter(|guard| !mapping.guard.contains(guard)));
                     }
                     None if !is_new => {}
@@ -357,7 +363,7 @@ impl Comparison<'_> {
             mapping.doubt =
                 Some(format!("it was computed in the time zone {}, and not in {}", zones[0], zones[1]));
         }
-        self.new.rows[at] = vec![Branch { base: self.old.rows[other][0].base, filters }];
+        self.new.rows[at] = vec![Branch { base: self.old.rows[other][0].base, filters, guards }];
     }
 
     /// Says why a node starts empty, and whether that changes the results of a statement that has run before.
@@ -391,6 +397,10 @@ impl Comparison<'_> {
             mapping.doubt = Some(self.difference(at, *other, *keys));
         } else if lost.is_empty() && self.new.sinks[at].iter().all(is_added) {
             mapping.start_in_a_new_statement(calls(spec).is_some() && has_strays);
+        } else if keys_a_sink && lost.is_empty() && self.has_other_key(at, *keys) {
+            mapping.doubt = Some(
+                "its key is computed otherwise, so it cannot delete the rows that were written before".into(),
+            );
         } else if keys_a_sink && lost.is_empty() {
             let passes_deletes = matches!(spec, Operator::Convert { spec, .. } if spec.is_by_key);
             mapping.note = match passes_deletes {
@@ -403,6 +413,19 @@ impl Comparison<'_> {
         } else {
             mapping.doubt = Some("it is new in a statement that has run, and lacks the earlier rows".into());
         }
+    }
+
+    /// Whether a node before a sink may delete rows, by a key that the sink has not got before.
+    fn has_other_key(&self, at: usize, keys: usize) -> bool {
+        let is_sink = |other: &usize| {
+            matches!(self.old.node(*other).step, Step::Sink(_)) && self.share_a_sink(at, *other)
+        };
+        let sinks = (0..self.is_taken.len()).filter(is_sink);
+        let written =
+            BTreeSet::from_iter(sinks.flat_map(|other| &self.old.shapes[self.old.inputs(other)[0]].columns));
+        let input = self.new.inputs(at)[0];
+        !self.never_deletes(input)
+            && self.new.shapes[input].columns.iter().take(keys).any(|term| !written.contains(term))
     }
 
     /// Whether each retraction of a node is followed by a new row of its group.

@@ -135,9 +135,15 @@ impl Terms {
 pub struct Branch {
     pub base: Term,
     pub filters: Vec<Term>,
+    /// The conditions that an earlier edit has put on a state's output. Stored rows further on may not pass them.
+    pub guards: Vec<Term>,
 }
 
 impl Branch {
+    pub fn conditions(&self) -> impl Iterator<Item = Term> + Clone {
+        self.filters.iter().chain(&self.guards).copied()
+    }
+
     pub fn key(&self) -> (Term, BTreeSet<Term>) {
         (self.base, self.filters.iter().copied().collect())
     }
@@ -270,6 +276,17 @@ impl Terms {
         }
     }
 
+    /// Adds the columns of a join's next input. They differ from those of an earlier join with the same table.
+    fn append(&mut self, columns: &mut Vec<Term>, own: Vec<Term>) {
+        let earlier = BTreeSet::from_iter(columns.iter().copied());
+        for mut term in own {
+            while earlier.contains(&term) {
+                term = self.of(format!("{term} again"));
+            }
+            columns.push(term);
+        }
+    }
+
     /// Adds the table's columns. Returns what decides the join's rows.
     fn looked_up(&mut self, table: &str, join: &LookedUp, columns: &mut Vec<Term>) -> Value {
         let keys = columns.iter().take(join.shape.keys()).copied().collect::<Vec<_>>();
@@ -286,7 +303,7 @@ impl Terms {
         // A table that is loaded whole has its keys first.
         let compared: Vec<Term> =
             right.drain(..right.len().saturating_sub(join.shape.types[1].len())).collect();
-        columns.extend(right);
+        self.append(columns, right);
         filters.extend(self.all(join.condition.as_slice(), columns));
         of_state(&(table, keys, compared, &join.columns, join.shape.outer, filters))
     }
@@ -315,7 +332,8 @@ impl Terms {
         } else if let Some(outer) = outer(&operator) {
             // A join may read one table twice.
             for (side, input) in inputs.iter().enumerate().skip(1) {
-                columns.extend(input.iter().map(|term| self.of(format!("{term} of side {side}"))));
+                let own = input.iter().map(|term| self.of(format!("{term} of side {side}"))).collect();
+                self.append(columns, own);
             }
             if let Operator::Join { condition, .. } | Operator::WindowJoin { condition, .. } = &mut operator
                 && let Some(condition) = condition.take_if(|_| outer == [false; 2])
@@ -357,7 +375,7 @@ impl Terms {
                 let inputs: Vec<Vec<_>> =
                     inputs.iter().map(|input| input.iter().map(Branch::key).collect()).collect();
                 let base = self.of(format!("{} over {inputs:?}", shape.layout));
-                branches = vec![Branch { base, filters: shape.filters.clone() }];
+                branches = vec![Branch { base, filters: shape.filters.clone(), guards: Vec::new() }];
             }
         }
         branches

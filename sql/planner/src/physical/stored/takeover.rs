@@ -7,8 +7,10 @@ use flott_table::stateful::Inherited;
 
 use super::compare::compare;
 use super::form::StoredPlan;
-use super::structure::calls;
+use super::structure::{calls, outer};
+
 use crate::physical::node::Step;
+use crate::physical::operator::Operator;
 use crate::physical::plan::{Plan, describe};
 use crate::physical::slots::Slots;
 
@@ -121,8 +123,17 @@ pub fn has_strays(plan: &StoredPlan, mappings: &[StateMapping]) -> Vec<bool> {
     let (mut gets, mut emits) = (Vec::new(), Vec::<bool>::new());
     for ((node, inputs), mapping) in plan.nodes.iter().zip(mappings) {
         let is_reached = *gets.push_mut(inputs.iter().any(|input| emits[*input]));
-        let has_past = matches!(node.step, Step::Scan(_) | Step::Stateful { .. });
-        emits.push(node.retracts() && if has_past { mapping.uid.is_some() } else { is_reached });
+        let has_strays = match &node.step {
+            // A new join pairs the retraction of a row that it never held.
+            Step::Stateful { spec, .. }
+                if outer(spec).is_some() || matches!(spec, Operator::DynamicFilter(_)) =>
+            {
+                mapping.uid.is_some() || is_reached
+            }
+            Step::Scan(_) | Step::Stateful { .. } => mapping.uid.is_some(),
+            _ => is_reached,
+        };
+        emits.push(node.retracts() && has_strays);
     }
     gets
 }
