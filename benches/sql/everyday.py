@@ -240,6 +240,11 @@ QUERIES = [
     ("mixed: an as-of join of days and times", "hot", OF_DAYS),
     ("mixed: that as-of join in batch mode", "batch", OF_DAYS),
     (
+        "mixed: `NOT IN` of two columns, with rows of NULLs",
+        "hot",
+        "SELECT n FROM t0 WHERE (k, s) NOT IN (SELECT NULLIF(k, 2), CASE WHEN k <> 2 THEN s END FROM t1)",
+    ),
+    (
         "growing: a pattern of three steps whose last never comes",
         "hot",
         """SELECT * FROM t0 MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES C.n AS n PATTERN (A X*? B Y*? C)

@@ -182,6 +182,8 @@ impl Revision {
     pub(crate) const AWAITS_INVALID_VALUES: Revision = Revision(20);
     /// An as-of join or a running total makes no pairs if it compares values of different types.
     pub(crate) const SORTS_CAST_VALUES: Revision = Revision(21);
+    /// `NOT IN` of several columns pairs only the distinct rows that have a NULL.
+    pub(crate) const DISTINCT_UNKNOWNS: Revision = Revision(22);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -191,7 +193,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::SORTS_CAST_VALUES
+        Revision::DISTINCT_UNKNOWNS
     }
 }
 

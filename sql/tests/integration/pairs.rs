@@ -570,3 +570,16 @@ fn values_of_different_types_are_sorted_without_pairs() {
         |(test, _)| format!("SELECT id, (SELECT SUM(b.x) FROM u b WHERE a.k = b.k AND {test}) FROM t a");
     check(&comparisons.map(sum), "Over", &[&BATCH]);
 }
+
+#[test]
+fn not_in_of_several_columns_pairs_each_row_with_a_null_once() {
+    let rows = "(SELECT NULLIF(k, 2), CASE WHEN k <> 2 OR id > ? THEN s ELSE CAST(id AS STRING) END FROM u WHERE k > 1 AND s > '0')";
+    let padded = "(SELECT b.k, b.s FROM t c LEFT JOIN u b ON c.id = b.id + ?)";
+    let forms = ["SELECT id FROM t WHERE (k, s) NOT IN #", "SELECT id, (k, s) IN # FROM t"];
+    let subqueries = [rows.replace('?', "99"), rows.replace('?', "999"), padded.replace('?', "9")];
+    let queries =
+        Vec::from_iter(forms.iter().flat_map(|form| subqueries.iter().map(|one| form.replace('#', one))));
+    check_all("unknowns", &queries, |query| same_as_without_rules(query, &[&BATCH, &FOUR_TASKS]));
+    let plan = plan(&STREAMING, "SELECT id FROM t WHERE (k, s) NOT IN (SELECT x, s FROM u)").unwrap();
+    assert!(plan.contains("GroupAggregate(key=[x, s], "), "{plan}");
+}

@@ -13,7 +13,7 @@ use flott_types::Type;
 use super::branches::{any_of, not};
 use super::outer::{Comparison, Lifted, Outer, Parameters, equal, is_outer_only, shifted};
 use super::value::has_one_row;
-use crate::exprs::{ExprExt, implied_inequalities, intern, is_exact};
+use crate::exprs::{ExprExt, implied_inequalities, intern, is_exact, is_plain_key};
 use crate::logical::{Aggregate, JOINED_KEYS, Joining, Op, Rel, Semi, Test, has_parameter, of_one_side};
 use crate::settings::Revision;
 
@@ -95,14 +95,28 @@ impl Outer<'_> {
         // An enclosing subquery would have to add its parameters to the condition.
         let is_alone = !subquery.has_expr(&has_parameter) && !self.values.iter().any(has_parameter);
         if self.settings.uses_batch_operators() && comparisons.len() == 1 && is_alone {
-            let (on, inputs) = (self.beside(&left, comparisons), [left.clone(), subquery]);
+            let (on, inputs) = (self.beside(&left, comparisons), [left.clone(), subquery.clone()]);
             if Joining::of(&inputs, &on).keys.len() == 1 {
                 return Ok(Rel::semi_join(inputs, Semi::NotIn, on));
             }
         }
-        unknowns(comparisons)?.iter().try_fold(self.semi(left, passing, false)?, |left, conditions| {
-            self.of_nulls().semi(left, self.restricted(part.clone(), conditions), false)
+        let unknowns = self.unknowns(&subquery, part, comparisons)?;
+        unknowns.into_iter().try_fold(self.semi(left, passing, false)?, |left, unknown| {
+            self.of_nulls().semi(left, unknown, false)
         })
+    }
+
+    /// The rows of a subquery, of which `part` is the lifted form, that NULLs keep from passing the comparisons.
+    fn unknowns(&self, subquery: &Rel, part: Lifted, comparisons: &[Expr]) -> Result<[Lifted; 2]> {
+        let [of_inner, of_outer] = unknowns(comparisons)?;
+        // A row of NULLs meets every outer row, and an outer join may give many.
+        let drops_copies = comparisons.len() > 1
+            && self.settings.revision >= Revision::DISTINCT_UNKNOWNS
+            && self.settings.spares_more_pairs()
+            && !subquery.has_expr(&has_parameter)
+            && subquery.columns().iter().all(is_plain_key);
+        let inner = if drops_copies { self.lift(&subquery.clone().key_set())? } else { part.clone() };
+        Ok([self.restricted(inner, &of_inner), self.restricted(part, &of_outer)])
     }
 
     /// `left` with more columns, and the test's result over those.
@@ -116,11 +130,10 @@ impl Outer<'_> {
             Test::Any(all) => all,
         };
         let (mut joined, found) = self.found(left, &subquery, comparisons)?;
-        let (part, mut branches) = (self.lift(&subquery)?, vec![found, Expr::boolean(true)]);
-        for conditions in unknowns(comparisons)? {
+        let mut branches = vec![found, Expr::boolean(true)];
+        for unknown in self.unknowns(&subquery, self.lift(&subquery)?, comparisons)? {
             let is_unknown;
-            (joined, is_unknown) =
-                self.of_nulls().has_row(joined, self.restricted(part.clone(), &conditions))?;
+            (joined, is_unknown) = self.of_nulls().has_row(joined, unknown)?;
             branches.extend([is_unknown, Expr::null(Type::Boolean)]);
         }
         branches.push(Expr::boolean(false));
