@@ -659,15 +659,19 @@ def test_upserts_keep_the_deletes_of_a_filter_and_inserts_take_no_retraction(env
             yield Row("a", value)
             time.sleep(0.5)
 
-    def kinds(having):
-        table = tables.sql_query(f"SELECT k, SUM(v) AS s FROM w GROUP BY k {having}")
+    def kinds(query):
+        table = tables.sql_query(query)
         changes = tables.to_changelog_stream(table, changelog_mode=ChangelogMode.upsert())
         return [str(row.get_row_kind()) for row in changes.execute_and_collect()]
 
     tables.create_temporary_view("w", tables.from_data_stream(env.from_source(slowly, type_info=type)))
     # The two rows may come in one batch.
-    assert kinds("") in (["+I", "+U"], ["+I"])
-    assert kinds("HAVING SUM(v) < 5") in (["+I", "-D"], [])
+    sums = "SELECT k, SUM(v) AS s FROM w GROUP BY k"
+    assert kinds(sums) in (["+I", "+U"], ["+I"])
+    assert kinds(f"{sums} HAVING SUM(v) < 5") in (["+I", "-D"], [])
+    assert kinds(f"{sums} HAVING SUM(v) < 50") in (["+I", "-D", "+I"], ["+I"])
+    largest = "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) AS r FROM w) WHERE r = 1"
+    assert kinds(largest) in (["+I", "+U"], ["+I"])
     changes = env.from_collection([Row("a", 1), Row.of_kind(RowKind.DELETE, "a", 1)], type)
     with pytest.raises(flott.Error, match="use from_changelog_stream"):
         list(tables.from_data_stream(changes).execute().collect())

@@ -109,12 +109,14 @@ def to_stream(view: str, schema: ResolvedSchema, with_kinds: bool) -> tuple[Quer
 def ends_in_grouping(plan: str) -> bool:
     """Whether an old row is always followed by the new row of its key. Behind a filter or a join it may be the last."""
     steps = (step for step in re.findall(r"(?m)^\s*#\d+ (.*)", plan) if not step.startswith("Calc(") or "where=[" in step)
-    return next(steps, "").startswith("GroupAggregate(")
+    return bool(re.match(r"GroupAggregate\(|Rank\(.*\blimit=\[1\]", next(steps, "")))
 
 
 def as_upsert(row: Row) -> Row:
     if row.get_row_kind() is RowKind.UPDATE_BEFORE:
         row.set_row_kind(RowKind.DELETE)
+    elif row.get_row_kind() is RowKind.UPDATE_AFTER:
+        row.set_row_kind(RowKind.INSERT)
     return row
 
 

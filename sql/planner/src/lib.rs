@@ -14,6 +14,7 @@ mod former;
 mod letter_scan;
 mod logical;
 mod lookup;
+mod not_null;
 mod pairs;
 mod physical;
 mod rules;

@@ -140,8 +140,8 @@ pub fn bounds(
         all
     };
     let mut all = implied(consequences(condition));
-    if all.iter().all(|one| one.larger == all[0].larger) && !has_keyed_branches(condition, left_width) {
-        all.extend(implied(relaxations(condition, left_width)));
+    if all.is_empty() && !has_keyed_branches(condition, left_width) {
+        all = implied(relaxations(condition, left_width));
     }
     let [less, more] =
         [1, 0].map(|larger| Vec::from_iter(all.iter().filter(|one| one.larger == larger).take(CHOICES_MAX)));

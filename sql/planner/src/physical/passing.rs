@@ -35,6 +35,7 @@ use super::operator::Operator as PlannedOperator;
 use super::plan::Plan;
 use super::stateless::Calc;
 use crate::exprs::{may_fail_in_passing, refuses_values};
+use crate::not_null::as_null_error;
 use crate::settings::PlannerSettings;
 
 /// The list in snapshots. Its items are [`Failure`]s.
@@ -64,7 +65,8 @@ impl Failure {
         error: &Error,
         comes: bool,
     ) -> Self {
-        let (mut message, labels) = (format!("operator '{operator}': {error}"), error.labels());
+        let mut message = format!("operator '{operator}': {error}");
+        let labels = as_null_error(error).as_ref().unwrap_or(error).labels();
         if blame.sends_letters {
             message += &format!("{SEPARATOR}{}{SEPARATOR}{}", blame.line, blame.data(batch, row));
         }

@@ -1,4 +1,4 @@
-//! Weaker comparisons that a limit on a ratio, or an `OR` of ranges, implies. A join searches by them if it has no band.
+//! Weaker comparisons that a limit on a ratio, or an `OR` of ranges, implies. A join searches by them if it has no other.
 
 use std::sync::Arc;
 

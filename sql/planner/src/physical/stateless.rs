@@ -22,6 +22,7 @@ use flott_table::window::Assign;
 use flott_types::ZoneId;
 
 use crate::exprs::{all_of, columns};
+use crate::not_null::null_error;
 use crate::settings::PlannerSettings;
 
 pub struct Calc(pub OperatorContext, pub Program);
@@ -88,13 +89,7 @@ impl NotNull {
             })
         };
         match self.0.iter().find(|(at, _)| has_null(&batch.columns()[*at])) {
-            Some((_, name)) => {
-                let column = format!("column '{name}' of table '{}'", self.1);
-                Err(Error::bad_input(format!("{column} is NOT NULL, but the query gives NULL"))
-                    .with_code(ErrorCode::NullValue)
-                    .about(name)
-                    .with_remedy("filter such rows out, or SET 'table.exec.sink.not-null-enforcer' = 'DROP'"))
-            }
+            Some((_, name)) => Err(null_error(&self.1, name)),
             None => Ok(()),
         }
     }

@@ -279,6 +279,8 @@ fn edits_that_would_leave_wrong_rows_are_refused() {
         "INSERT INTO pairs SELECT x.n, COUNT(*), SUM(x.n - y.n) FROM t a JOIN t x ON a.k = x.id JOIN t y ON a.n = y.id
            WHERE x.n <> y.n GROUP BY x.n;",
         "INSERT INTO keyed SELECT g, COUNT(*) FROM (SELECT CAST(total AS BIGINT) AS g FROM totals) GROUP BY g;",
+        "INSERT INTO tops SELECT z, COUNT(*), 0 FROM (SELECT a.n AS an, x.n * 2 AS z FROM t a JOIN t x ON a.id = x.k) s
+           JOIN t y ON s.an = y.k WHERE z <> y.n GROUP BY z;",
     ];
     let keyed =
         "CREATE TABLE keyed (k BIGINT PRIMARY KEY NOT ENFORCED, a BIGINT) WITH ('connector' = 'print');";
@@ -290,6 +292,8 @@ fn edits_that_would_leave_wrong_rows_are_refused() {
         (statements.replace("x.n - y.n", "y.n - x.n"), "accept-changed-query"),
         (statements.replace("BEGIN", joined), "would subtract rows"),
         (statements.replace("SELECT g,", "SELECT g / 2,"), "its key is computed otherwise"),
+        (statements.replace("SELECT g, COUNT(*)", "SELECT COUNT(*), g"), "its key is computed otherwise"),
+        (statements.replace("SELECT z,", "SELECT y.n * 2,").replace("BY z", "BY y.n * 2"), "its keys differ"),
     ] {
         let lines = explained(&job.path, &(tables(FAST) + keyed), &edited).unwrap();
         assert!(

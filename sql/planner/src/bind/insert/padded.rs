@@ -5,6 +5,7 @@ use flott_schema::Result;
 
 use crate::exprs::columns;
 use crate::logical::{Op, Rel};
+use crate::not_null::null_error;
 
 /// For each column, whether it may be computed from the NULLs of a row that is retracted later.
 fn padded(rel: &Rel) -> Vec<bool> {
@@ -32,10 +33,7 @@ fn padded(rel: &Rel) -> Vec<bool> {
 pub fn checked<'a>(rel: Rel, table: &str, required: impl Iterator<Item = (usize, &'a str)>) -> Result<Rel> {
     let is_padded = padded(&rel);
     let check = |(at, name)| {
-        let message = format!(
-            "column '{name}' of table '{table}' is NOT NULL, but the query gives NULL; filter such rows out, or SET \
-             'table.exec.sink.not-null-enforcer' = 'DROP'"
-        );
+        let message = null_error(table, name).to_string();
         Expr::call("$REQUIRE", vec![Expr::call("IS NOT NULL", vec![rel.column(at)])?, Expr::string(&message)])
     };
     let conditions = required.filter(|(at, _)| is_padded[*at]).map(check).collect::<Result<Vec<_>>>()?;

@@ -417,15 +417,22 @@ impl Comparison<'_> {
 
     /// Whether a node before a sink may delete rows, by a key that the sink has not got before.
     fn has_other_key(&self, at: usize, keys: usize) -> bool {
-        let is_sink = |other: &usize| {
-            matches!(self.old.node(*other).step, Step::Sink(_)) && self.share_a_sink(at, *other)
-        };
-        let sinks = (0..self.is_taken.len()).filter(is_sink);
-        let written =
-            BTreeSet::from_iter(sinks.flat_map(|other| &self.old.shapes[self.old.inputs(other)[0]].columns));
+        let is_sink = |side: &Side<'_>, at| matches!(side.node(at).step, Step::Sink(_));
+        let written = |side: &Side<'_>, sink| side.shapes[side.inputs(sink)[0]].columns.clone();
+        let sink = (at..self.new.shapes.len())
+            .find(|sink| is_sink(&self.new, *sink) && self.new.way_to(*sink).contains(&at));
+        let now = sink.map(|sink| written(&self.new, sink)).unwrap_or_default();
         let input = self.new.inputs(at)[0];
-        !self.never_deletes(input)
-            && self.new.shapes[input].columns.iter().take(keys).any(|term| !written.contains(term))
+        let had_the_key = |before: Vec<Term>| {
+            // Two columns may have changed places, but a new column moves the others.
+            self.new.shapes[input].columns.iter().take(keys).all(|term| match before.len() == now.len() {
+                true => before.iter().zip(&now).any(|pair| pair == (term, term)),
+                false => before.contains(term),
+            })
+        };
+        let sinks = (0..self.is_taken.len())
+            .filter(|other| is_sink(&self.old, *other) && self.share_a_sink(at, *other));
+        !self.never_deletes(input) && !sinks.map(|other| written(&self.old, other)).any(had_the_key)
     }
 
     /// Whether each retraction of a node is followed by a new row of its group.

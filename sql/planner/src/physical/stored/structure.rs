@@ -72,6 +72,8 @@ pub struct Terms {
     numbers: HashMap<String, Term>,
     /// For those that an expression computes: it, and the terms of its operands.
     computed: HashMap<Term, (Expr, Vec<Term>)>,
+    /// The columns that joins have added on the way to the node at hand.
+    joined: BTreeSet<Term>,
 }
 
 impl Terms {
@@ -198,7 +200,9 @@ impl Terms {
     /// The shapes of all nodes. `sources` has a term for each table that is scanned.
     pub fn shapes(&mut self, plan: &StoredPlan, sources: &[Term]) -> Vec<Shape> {
         let mut shapes: Vec<Shape> = Vec::new();
+        let mut joined: Vec<BTreeSet<Term>> = Vec::new();
         for (node, inputs) in &plan.nodes {
+            self.joined = inputs.iter().flat_map(|input| &joined[*input]).copied().collect();
             let types: Vec<_> = inputs.iter().map(|input| &plan.nodes[*input].0.types).collect();
             let inputs: Vec<&[Term]> = inputs.iter().map(|input| &shapes[*input].columns[..]).collect();
             let (mut columns, mut filters) =
@@ -260,6 +264,7 @@ impl Terms {
             columns.truncate(passed);
             columns.extend((0..node.types.len() - passed).map(|at| self.of(format!("result {at} of {own}"))));
             shapes.push(Shape { columns, filters, layout });
+            joined.push(std::mem::take(&mut self.joined));
         }
         shapes
     }
@@ -278,12 +283,13 @@ impl Terms {
 
     /// Adds the columns of a join's next input. They differ from those of an earlier join with the same table.
     fn append(&mut self, columns: &mut Vec<Term>, own: Vec<Term>) {
-        let earlier = BTreeSet::from_iter(columns.iter().copied());
+        let earlier = BTreeSet::from_iter(columns.iter().chain(&self.joined).copied());
         for mut term in own {
             while earlier.contains(&term) {
                 term = self.of(format!("{term} again"));
             }
             columns.push(term);
+            self.joined.insert(term);
         }
     }
 
