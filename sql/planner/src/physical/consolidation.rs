@@ -157,7 +157,7 @@ mod tests {
             ("MAX(a3 + total)", Deferral::Always),
             ("MAX(a3 / total)", Deferral::WithCheckpoints),
             ("LAST_VALUE(a3 + total)", Deferral::Never),
-            ("SINGLE_VALUE(a3 + total)", Deferral::Never),
+            ("SINGLE_VALUE(a3 + total)", Deferral::WithCheckpoints),
         ] {
             let query = format!(
                 "SELECT {select} FROM a JOIN (SELECT b2, SUM(b3) total FROM b GROUP BY b2) ON a2 = b2 GROUP BY a1"
