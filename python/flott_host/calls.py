@@ -13,11 +13,12 @@ import pickle
 import sys
 import typing
 from collections.abc import Callable, Iterator
+from functools import partial
 from importlib import import_module
 from itertools import repeat, takewhile
 from typing import Any
 
-from .columns import Type, read_batch, write_batch
+from .columns import Type, WrongType, read_batch, write_batch
 from .pyflink import AggregateFunction, DataTypes, Declaration, FunctionContext, OverSeries, Refusal, Row, UserDefinedFunction, named_row
 from .vectors import Vectorized
 from .wire import Reader
@@ -137,8 +138,17 @@ def annotated(function: Any) -> Declaration:
     return found
 
 
+def is_async_def(function: Any) -> bool:
+    """Only a call tells whether a plain wrapper returns the coroutine of its function, or runs it."""
+    while isinstance(function, partial):
+        function = function.func
+    return inspect.iscoroutinefunction(function) or callable(function) and inspect.iscoroutinefunction(type(function).__call__)
+
+
 def is_asynchronous(found: Declaration) -> bool:
-    return inspect.iscoroutinefunction(getattr(found.function, "eval", found.function))
+    if found.kind == "aggregate":
+        return any(is_async_def(getattr(found.function, name, None)) for name in ("accumulate", "retract", "merge", "get_value"))
+    return is_async_def(getattr(found.function, "eval", found.function))
 
 
 def find(path: str) -> tuple[Declaration, str]:
@@ -217,13 +227,14 @@ class Instance:
             self.target.floats = tuple(at for at, one in enumerate(parameters) if one.kind == "Float")
         self.function: Any = getattr(self.target, "eval", self.target)
         self.vectorized = None if found.style == "general" else Vectorized(self.function, found.style, result, parameters)
-        self.call_all: Callable[[list[Any]], list[Any]] | None = None
-        if is_asynchronous(found):
-            # Imported here, since asyncio would double the time of each start.
-            from .asynchronous import Loop, Retrying
+        self.options = context.parameters
+        self.call_all = self.awaiting() if is_asynchronous(found) else None
 
-            loop, retrying = Loop(), Retrying(self.function, context.parameters)
-            self.call_all = lambda rows: loop.map(retrying, rows, retrying.concurrency, done)
+    def awaiting(self) -> Callable[..., list[Any]]:
+        # Imported here, since asyncio would double the time of each start.
+        from .asynchronous import Retrying
+
+        return Retrying(self.function, frozen, self.options, self.done).call_all
 
     def answer(self, verb: str, *body: memoryview) -> Any:
         # The functions of a task share its process.
@@ -260,7 +271,15 @@ class Instance:
         else:
             for row in rows:
                 append(function(*row))
-        return write_batch(self.result, self.done)
+        try:
+            return write_batch(self.result, self.done)
+        except WrongType:
+            if not any(map(inspect.isawaitable, self.done)):
+                raise
+        # It is an `async def` behind a wrapper.
+        self.call_all, returned = self.awaiting(), self.done.copy()
+        self.done.clear()
+        return write_batch(self.result, self.call_all(list(zip(*columns)) if columns else [()] * reader.rows, returned))
 
     def load(self, stored: bytes) -> Any:
         return pickle.loads(stored) if stored else self.target.create_accumulator()

@@ -1,6 +1,7 @@
 """The DataStream API beyond what PyFlink can judge: order, large state, calls of services, and own sources and sinks."""
 
 import asyncio
+import functools
 import random
 import sys
 import time
@@ -13,8 +14,10 @@ from programs import ledger_files
 
 import flott
 from flott import datastream as ds
+from flott.datastream.endpoints import Callback
 from flott.stage.store import PAGE_ITEMS
 from flott.tableapi import StreamTableEnvironment, udf
+from flott_host.pyflink import Refusal
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
 cloudpickle.register_pickle_by_value(ledger_files)
@@ -99,7 +102,7 @@ def test_long_lists_and_maps_survive_a_small_cache(env):
 
 class Slow(ds.AsyncFunction):
     def open(self, context):
-        self.attempts, self.running, self.most = Counter(), 0, 0
+        self.attempts, self.running, self.most, self.results = Counter(), 0, 0, [[]]
 
     async def async_invoke(self, n):
         self.attempts[n] += 1
@@ -111,17 +114,20 @@ class Slow(ds.AsyncFunction):
             self.running -= 1
         if n == 5 and self.attempts[n] < 3:
             raise OSError("refused")
-        return [(n, self.attempts[n], self.most)]
+        # Each call returns the same objects.
+        self.results[0][:] = n, self.attempts[n], self.most
+        return self.results
 
     def timeout(self, n):
-        return [(n, None, 0)]
+        self.results[0][:] = n, None, 0
+        return self.results
 
 
 def test_calls_keep_their_order_and_their_limit_and_are_retried_or_time_out(env):
     retries = ds.AsyncRetryStrategy.fixed_delay(5, 1, exception_predicate=lambda error: isinstance(error, OSError))
     calls = ds.AsyncDataStream.ordered_wait_with_retry(env.from_collection(range(200)), Slow(), ds.Time.seconds(5), retries, 10)
     results = list(calls.execute_and_collect())
-    assert [row[:2] for row in results] == [(n, {5: 3, 7: None}.get(n, 1)) for n in range(200)]
+    assert [row[:2] for row in results] == [[n, {5: 3, 7: None}.get(n, 1)] for n in range(200)]
     assert max(row[2] for row in results) == 10
 
 
@@ -147,6 +153,54 @@ def test_sql_calls_an_async_function_for_several_rows_at_a_time(env):
     tables.get_config().set("table.exec.async-scalar.timeout", "100 ms")
     with pytest.raises(flott.Error, match="took more than 0.1 s"):
         list(tables.execute_sql(f"SELECT stuck(n) FROM {numbers}").collect())
+
+
+def wrapped(function):
+    return lambda *arguments: function(*arguments)
+
+
+def test_sql_awaits_what_a_function_returns_and_keeps_each_result(env):
+    shared, failed = [], set()
+
+    async def listed(n):
+        await asyncio.sleep(0)
+        if n == 1 and n not in failed:
+            failed.add(n)
+            raise OSError("once")
+        shared[:] = [n]
+        return shared
+
+    class Listing:
+        async def __call__(self, n):
+            return await listed(n)
+
+    functions = {
+        "plain": listed,
+        "behind": wrapped(listed),
+        "bound": functools.partial(Listing()),
+        "at_times": lambda n: listed(n) if n % 2 else [n],
+        "blocking": functools.wraps(listed)(lambda n: asyncio.run(asyncio.sleep(0, [n]))),
+    }
+    tables = StreamTableEnvironment.create(env)
+    tables.get_config().set("table.exec.batch-size", 3).set("table.exec.async-scalar.retry-delay", "1 ms")
+    for name, function in functions.items():
+        tables.create_temporary_system_function(name, udf(function, result_type="ARRAY<BIGINT>"))
+    rows = tables.execute_sql(f"SELECT {', '.join(f'{name}(n)' for name in functions)} FROM {tables.from_elements(range(6), ['n'])}")
+    assert sorted(map(list, rows.collect())) == [[[n]] * len(functions) for n in range(6)]
+
+
+def test_an_async_function_is_refused_where_nothing_awaits_it(env):
+    async def never(*_):
+        return False
+
+    numbers, late = env.from_collection([1]), type("Late", (ds.Sink, ds.KeyedProcessFunction), {"process_element": print, "open": never})()
+    for call in (numbers.filter, numbers.map, numbers.sink_to, lambda _: numbers.process(late), lambda _: numbers.sink_to(late)):
+        with pytest.raises(TypeError, match="never be awaited"):
+            call(functools.partial(never))
+    with pytest.raises(flott.Error, match="never be awaited"):
+        list(numbers.filter(wrapped(never)).execute_and_collect())
+    with pytest.raises(Refusal, match="never be awaited"):
+        Callback(wrapped(never)).write(1)
 
 
 def test_a_generator_is_a_source_and_says_that_it_cannot_replay(env):

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .common import Refusing
-from .functions import Function
+from .functions import Function, check_finished
 from .typeinfo import PICKLED, TypeInformation, Types
 
 
@@ -73,7 +73,8 @@ class Callback(Sink):
         self.function = function
 
     def write(self, value: Any) -> None:
-        self.function(value)
+        if (result := self.function(value)) is not None:
+            check_finished("sink_to", result)
 
 
 @dataclass

@@ -13,6 +13,7 @@ from ..results import Change
 from . import endpoints
 from .common import Configuration, Length, Refusing, Unsupported, WatermarkStrategy, ignored, milliseconds
 from .files import Files, FileSource, StreamFormat, with_empty_arrays
+from .functions import check_synchronous
 from .graph import Edge, Node, upstream
 from .kafka import FlinkKafkaConsumer
 from .streams import DataStream, OutputType
@@ -167,6 +168,8 @@ class StreamExecutionEnvironment(Refusing):
                 raise TypeError(f"{source!r} is no source; pass a generator function, not its generator")
             warn(f"the generator of '{source_name}' cannot replay, so a failure loses or repeats rows; a Source with positions can")
             source = endpoints.Generator(source)
+        if isinstance(source, endpoints.Source):
+            check_synchronous("from_source", source, "read", "commit")
         node = Node(source_name, source, given(type_info or getattr(source, "type", PICKLED)), name=source_name)
         if isinstance(source, endpoints.TableSource) and source.time_key:
             if strategy and strategy.assigner:

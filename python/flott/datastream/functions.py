@@ -4,13 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from types import SimpleNamespace
+from types import CoroutineType, SimpleNamespace
 from typing import TYPE_CHECKING, Any
+
+from flott_host.calls import is_async_def
+from flott_host.pyflink import Refusal
 
 from .common import Refusing
 
 if TYPE_CHECKING:
     from ..stage.context import RuntimeContext
+
+NEVER_AWAITED = "is asynchronous, and would never be awaited; use a plain def, or AsyncDataStream"
+
+
+def check_synchronous(operation: str, function: object, *methods: str) -> None:
+    for name in (*methods, "open", "on_timer"):
+        if is_async_def(getattr(function, name, None)):
+            raise TypeError(f"{type(function).__name__}.{name} {NEVER_AWAITED}")
+    if methods and not hasattr(function, methods[0]) and is_async_def(function):
+        raise TypeError(f"the function of {operation} {NEVER_AWAITED}")
+
+
+def check_finished(operation: str, result: object) -> None:
+    """For an `async def` behind a wrapper, where any result would do."""
+    if type(result) is CoroutineType:
+        result.close()
+        raise Refusal(f"the function of {operation} {NEVER_AWAITED}")
 
 
 class Subscriptable:

@@ -15,7 +15,7 @@ from ..stage.windowing import Windows
 from .common import Length, OutputTag, Refusing, Unsupported, WatermarkStrategy, ignored, milliseconds
 from .descriptors import MapStateDescriptor
 from .endpoints import Callback, Sink, TableSink
-from .functions import AsyncRetryStrategy, Function, Reducing
+from .functions import AsyncRetryStrategy, Function, Reducing, check_synchronous
 from .graph import Edge, Node
 from .triggers import Trigger
 from .typeinfo import TypeInformation, Types, given
@@ -38,6 +38,7 @@ def kind_of(operation: str, function: object, *methods: str) -> str:
         for method in methods:
             if isinstance(function, type) or not hasattr(function, method):
                 raise TypeError(f"{operation} needs an object with the method {method}, but got {function!r}")
+    check_synchronous(operation, function, *(method for method in methods if method != "async_invoke"))
     return type(function).__name__ if isinstance(function, Function) else operation
 
 
@@ -179,6 +180,8 @@ class DataStream(Settings, Generic[T]):
         """A function as the sink is called at least once for each value."""
         if not isinstance(sink, Sink | TableSink) and not callable(sink):
             raise TypeError(f"{sink!r} is no sink")
+        if not isinstance(sink, TableSink):
+            check_synchronous("sink_to", sink, "write", "prepare_commit", "commit")
         return self._sink(type(sink).__name__, sink if isinstance(sink, Sink | TableSink) else Callback(sink))
 
     def add_sink(self, sink_func: Sink | TableSink | Callable[[T], object]) -> DataStreamSink:

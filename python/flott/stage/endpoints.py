@@ -6,14 +6,16 @@ import pickle
 import threading
 import time
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
 from flott_host.columns import Type, read_batch
 from flott_host.pyflink import RowKind, named_row
 from flott_host.wire import Reader, Writer
 
 from ..datastream.endpoints import Sink, Source
+from ..datastream.functions import check_finished
 from ..datastream.typeinfo import TypeInformation
 from .chain import write_bytes
 from .channel import UNKEYED, Channel, Request
@@ -115,13 +117,14 @@ class Writing:
         stage.sink.open(RuntimeContext(task, False))
 
     def rows(self, request: Request) -> None:
-        names = self.stage.names
+        names, write = self.stage.names, cast(Callable[[Any], object], self.stage.sink.write)
         for kind, *fields in zip(*read_batch(self.parameters, Reader(request.body)), strict=True):
             value = pickle.loads(fields[0]) if names is None else named_row(names, fields)
             if kind:
                 value.set_row_kind(RowKind(kind))
             self.current = [value]
-            self.stage.sink.write(value)
+            if (result := write(value)) is not None:
+                check_finished("sink_to", result)
             self.written += 1
         self.current = []
 

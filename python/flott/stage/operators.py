@@ -7,9 +7,13 @@ from dataclasses import dataclass
 from inspect import isgeneratorfunction
 from typing import Any
 
+from flott_host.pyflink import Refusal
+
 from ..datastream.common import OutputTag
+from ..datastream.functions import check_finished
 from .channel import EVENT_TIMER
 from .context import Context, RuntimeContext, Task
+from .pickles import UNPICKLABLE, copied
 from .state import ValueState
 from .timers import MAX_TIME, MIN_TIME
 
@@ -101,7 +105,14 @@ class Filter(Operator):
 
     def open(self, ports: Ports) -> Sequence[Emit]:
         passes, emit = ports.method(self.function, "filter"), ports.emit
-        return [lambda value: emit(value) if passes(value) else None]
+
+        def sift(value: Any) -> None:
+            if verdict := passes(value):
+                if verdict is not True:
+                    check_finished("filter", verdict)
+                emit(value)
+
+        return [sift]
 
 
 @dataclass
@@ -176,6 +187,14 @@ class Reduce(Operator):
         return [add]
 
 
+def copied_if_possible(value: Any) -> Any:
+    """The next function of the stage may take what cannot be pickled, such as a response."""
+    try:
+        return copied(value)
+    except (Refusal, *UNPICKLABLE):
+        return value
+
+
 @dataclass
 class AsyncCalls(Operator):
     """Its one function takes a whole batch: a list of pairs of time and value."""
@@ -193,6 +212,10 @@ class AsyncCalls(Operator):
         loop, retries, done = Loop(), self.retries, ports.task.channel.host.done
         invoke = ports.method(self.function, "async_invoke")
 
+        def kept(results: Iterable[Any] | None) -> list[Any]:
+            """They are emitted after the batch, and until then other calls may change them."""
+            return list(map(copied_if_possible, results or ()))
+
         async def attempt_all(value: Any) -> Any:
             attempt = 1
             while True:
@@ -200,7 +223,7 @@ class AsyncCalls(Operator):
                 try:
                     results = await invoke(value)
                     if not (may_retry and retries.result_predicate and retries.result_predicate(results)):
-                        return results
+                        return kept(results)
                 except Exception as error:
                     if not (may_retry and retries.exception_predicate and retries.exception_predicate(error)):
                         raise
@@ -213,7 +236,7 @@ class AsyncCalls(Operator):
                 return attempts.result()
             if not hasattr(self.function, "timeout"):
                 raise TimeoutError(f"the call for {row[1]!r:.200} took more than {self.timeout_ms} ms")
-            return self.function.timeout(row[1])
+            return kept(self.function.timeout(row[1]))
 
         def call_all(rows: list[tuple[int | None, Any]]) -> None:
             for (ports.task.time, _), results in zip(rows, loop.map(call, rows, self.capacity, done), strict=True):
