@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, ItemsView, Iterable, Iterator, KeysView, Sequence, ValuesView
 from enum import Enum
 from importlib import import_module
 from importlib.machinery import ModuleSpec
@@ -373,8 +373,32 @@ class ListView(list):  # type: ignore[type-arg]
         return self
 
 
+class Advancing:
+    """A view of a dict that takes `next`. PyFlink gives an iterator where state backs a MapView, and otherwise a view."""
+
+    of_dict: Any
+    _mapping: Any
+    rest: Iterator[Any] | None = None
+
+    def __iter__(self) -> Iterator[Any]:
+        return self.rest or iter(self.of_dict(self._mapping))
+
+    def __next__(self) -> Any:
+        self.rest = iter(self)
+        return next(self.rest)
+
+    def __reversed__(self) -> Iterator[Any]:
+        return reversed(self.of_dict(self._mapping))
+
+
+def advancing(view: type, of_dict: Any) -> Any:
+    made = type(view.__name__, (Advancing, view), {"of_dict": staticmethod(of_dict)})
+    return lambda self: made(self)
+
+
 class MapView(dict):  # type: ignore[type-arg]
     put, put_all, contains = dict.__setitem__, dict.update, dict.__contains__
+    keys, values, items = map(advancing, (KeysView, ValuesView, ItemsView), (dict.keys, dict.values, dict.items))
 
     def remove(self, key: Any) -> None:
         self.pop(key, None)

@@ -10,16 +10,20 @@ import zlib
 from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
+from pathlib import Path
 
 import pytest
 
 import flott
+from flott.datastream import Types
 from flott.gateway import executable
 from flott.shipping import modules_beside
 from flott.stage import classes
+from flott.stage.chain import Collected, Output
 from flott.stage.pickles import OPENS_OBJECTS, key_bytes, stable_hash
-from flott.stage.store import PagedMap
-from flott_host.pyflink import Refusal
+from flott.stage.state import BroadcastState, MapState
+from flott.stage.store import PAGE_ITEMS, PagedMap, Store
+from flott_host.pyflink import MapView, Refusal
 
 NEWER_SYNTAX = """
 import enum, functools
@@ -229,6 +233,14 @@ class Name:
         return self.text.lower() == other.text.lower()
 
 
+class Caseless(str):
+    def __eq__(self, other):
+        return self.lower() == other.lower()
+
+    def __hash__(self):
+        return hash(self.lower())
+
+
 EQUAL_KEYS = [
     (Key(Decimal("1.0")), Key(Decimal("1.00"))),
     (Key(datetime.fromisoformat("2026-01-01 01:00+00:00")), Key(datetime.fromisoformat("2026-01-01 02:00+01:00"))),
@@ -249,9 +261,58 @@ def test_a_key_without_an_order_is_refused(key, _):
         key_bytes(key)
 
 
-@pytest.mark.parametrize("one, other", [*EQUAL_KEYS, *UNORDERED_KEYS, (Name("a"), Name("A"))])
+@pytest.mark.parametrize("one, other", [*EQUAL_KEYS, *UNORDERED_KEYS])
 def test_equal_keys_of_a_map_have_one_page(one, other):
     assert one == other and stable_hash(one, OPENS_OBJECTS) == stable_hash(other, OPENS_OBJECTS)
+
+
+class Pages(dict):
+    def add(self, _verb, _key, name, value=b""):
+        self[name] = value
+
+    def fetch(self, _key, name):
+        return self.get(name, b"")
+
+
+@pytest.mark.parametrize("put, asked", [(Caseless, Caseless), (str, Caseless), (lambda text: Key((Caseless(text),)),) * 2])
+def test_a_long_map_finds_keys_by_their_own_equality(put, asked):
+    store, paged, count = Store(pages := Pages()), PagedMap("m"), 3 * PAGE_ITEMS
+    for n in range(count):
+        paged.put(store, put(f"k{n}"), n)
+    paged.flush(store, b"")
+    paged = pickle.loads(pickle.dumps(paged))
+    assert sorted(paged.page_of(store, asked(f"K{n}")).get(asked(f"K{n}"), -1) for _, n in paged.items(store)) == list(range(count))
+    assert not paged.put(store, asked("K1"), 1) and not any(pages.values())
+
+
+def path_of(text):
+    return Path("a", "b") if text == "A" else Path(f"{text}/b")
+
+
+@pytest.mark.parametrize("make", [Name, Caseless, lambda text: [1, Key(Name(text))], path_of])
+def test_equal_keys_that_would_have_two_states_are_refused(make, capsys):
+    encode = Collected(Output(Types.PICKLED_BYTE_ARRAY())).key_encoder()
+    assert [encode(make(text), b"")[0] for text in "aba"] == [key_bytes(make(text)) for text in "aba"]
+    assert capsys.readouterr().out.count("its own __eq__") == 1
+    with pytest.raises(Refusal, match="are equal, but"):
+        encode(make("A"), b"")
+
+
+@pytest.mark.parametrize("count", [4, 3 * PAGE_ITEMS])
+def test_maps_give_iterators(count):
+    store = Store(Pages())
+    store.record = {}
+    for entries in (MapState(store, "m"), BroadcastState({}, "b", False), view := MapView()):
+        entries.put_all((n, -n) for n in range(count))
+        keys, values, items = entries.keys(), entries.values(), entries.items()
+        assert next(items) == (first := next(keys), next(values))
+        assert sorted([first, *keys]) == list(range(count)) and next(keys, None) is None
+    assert len(view.keys()) == count and pickle.loads(pickle.dumps(view)) == dict(view) == dict(view.items())
+    entries = MapState(store, "m")
+    for value in (values := entries.values()):
+        if value % 2:
+            values.remove()
+    assert sorted(entries) == list(range(0, count, 2))
 
 
 def test_a_stored_map_keeps_its_pages():

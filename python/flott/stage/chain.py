@@ -32,9 +32,11 @@ from .pickles import (
     MARSHALLED,
     PICKLE_MARK,
     PROTOCOL,
+    RECENT_KEYS_MAX,
     ROW_MARK,
     UNPICKLABLE,
     Apart,
+    EqualKeys,
     checked,
     copied,
     has_forms,
@@ -48,7 +50,6 @@ from .timers import EXPIRY, MAX_TIME, MIN_TIME
 
 # More rows than this go to the task in the middle of a batch.
 PENDING_ROWS_MAX = 8192
-RECENT_KEYS_MAX = 16_384
 BYTES, INT, BIGINT = Type("Bytes"), Type("Int"), Type("BigInt")
 # The namespace of the timer at which a batch job takes the rows of a key that have waited for the end of its input.
 SORTED = b"\1"
@@ -211,12 +212,15 @@ class Collected:
         as_declared = self.output.key_type and self.output.key_type.key_converter()
         # Equal tuples of these have equal bytes. Beside them, 1.0 and True would be taken for 1.
         exact, recent = frozenset([str, int]), lru_cache(RECENT_KEYS_MAX)(key_bytes)
+        equal = EqualKeys()
 
         def encode(key: Any, row: bytes) -> tuple[bytes, bytes]:
             key = as_declared(key) if as_declared else key
             if type(key) is tuple and exact.issuperset(map(type, key)):
                 return recent(key), row
-            return key_bytes(key), KEY_MARK + dumps((key, row), PROTOCOL) if has_forms(key) else row
+            if (stored := key_bytes(key)) not in equal.checked:
+                equal.check(key, stored)
+            return stored, KEY_MARK + dumps((key, row), PROTOCOL) if has_forms(key) else row
 
         return encode
 

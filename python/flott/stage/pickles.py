@@ -7,7 +7,9 @@ import io
 import marshal
 import pickle
 import sys
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from datetime import date, datetime, timezone
 from decimal import Decimal
@@ -39,6 +41,8 @@ MARSHALLED, MARSHAL_VERSION = frozenset([str, int, float, bool, bytes, type(None
 PICKLE_MARK = pickle.PROTO[0]
 # What marshal writes begins with none of these.
 MARKS = frozenset([PICKLE_MARK, *ROW_MARK, *KEY_MARK])
+RECENT_KEYS_MAX, UNHASHABLE_KEYS_MAX = 16_384, 16
+COMPARED_PARTS = "let key_by give a string, a number or a tuple of what __eq__ compares"
 UNPICKLABLE = (pickle.PicklingError, TypeError, AttributeError, RecursionError)
 # Those that any stage so far has named. A later stage may get their values without naming them.
 MAIN_CLASSES: dict[str, type] = {}
@@ -96,6 +100,24 @@ def compared_fields(key: Any) -> dict[str, Any] | None:
     return {name: getattr(key, name) for name in names[1]} if names else None
 
 
+@lru_cache(maxsize=256)
+def has_own_equality(kind: type) -> bool:
+    """Whether only the class knows which of its objects are equal. A path is pickled as the parts that it was made of."""
+    if not isinstance(equals := kind.__eq__, FunctionType) or field_names(kind):
+        return False
+    package = (equals.__module__ or "").partition(".")[0]
+    return package not in PICKLED_ALIKE or package == "pathlib"
+
+
+def class_with_own_equality(key: Any) -> type | None:
+    if type(key) in WITHOUT_FORMS:
+        return None
+    if has_own_equality(kind := type(key)):
+        return kind
+    parts = key if isinstance(key, tuple | list | Row) else (compared_fields(key) or {}).values()
+    return next(filter(None, map(class_with_own_equality, parts)), None)
+
+
 def canonical(key: Any) -> Any:
     """One of all equal values of a type."""
     if type(key) in WITHOUT_FORMS:
@@ -135,12 +157,19 @@ def has_forms(key: Any) -> bool:
     return isinstance(key, Decimal) or type(key) is float and not key or isinstance(key, datetime) and key.tzinfo is not None
 
 
+class NoStableHash(Exception):
+    """The key may equal any other, since it has its own `__eq__`."""
+
+
 def stable_hash(key: Any, revision: int) -> int:
     """Equal for all keys that a dict takes for one, in every process."""
+    if type(key) is not str:
+        if isinstance(key, Number):
+            return crc32(b"%d" % hash(key))
+        if type(key) is not tuple and has_own_equality(type(key)):
+            raise NoStableHash
     if isinstance(key, str):
         return crc32(key.encode("utf-8", "surrogatepass"))
-    if isinstance(key, Number):
-        return crc32(b"%d" % hash(key))
     if isinstance(key, tuple | Row | frozenset):
         ordered = in_order_of_names(key) if revision >= SORTS_NAMES and isinstance(key, Row) else key
         parts = [stable_hash(part, revision) for part in ordered]
@@ -151,7 +180,7 @@ def stable_hash(key: Any, revision: int) -> int:
         if (items := key if isinstance(key, Mapping) else compared_fields(key)) is not None:
             return sum(stable_hash(item, revision) for item in items.items()) & 0xFFFFFFFF
         if not isinstance(key, date) and type(key).__module__.partition(".")[0] not in PICKLED_ALIKE:
-            # Only its class knows which objects are equal.
+            # Its pickle may hold more than what makes it equal.
             return 0
     return crc32(key_bytes(key))
 
@@ -198,6 +227,41 @@ class NameOrders:
             raise Refusal(f"the keys have names in two orders, {first} and {names}; give key_by a key_type, or keep to one order")
         for at, part in enumerate(key):
             self.check(part, (*place, names[at] if at < len(names) else at))
+
+
+class EqualKeys:
+    """Keys go by their pickles, which stored state rules out changing. This notices if an own `__eq__` disagrees among recent keys."""
+
+    def __init__(self) -> None:
+        self.checked: set[bytes] = set()
+        self.hashable: dict[Any, Any] = {}
+        self.others: deque[Any] = deque(maxlen=UNHASHABLE_KEYS_MAX)
+        self.has_warned = False
+
+    def check(self, key: Any, stored: bytes) -> None:
+        """For a key that is not among those `checked`."""
+        if len(self.checked) >= RECENT_KEYS_MAX:
+            for recent in (self.checked, self.hashable, self.others):
+                recent.clear()
+        if kind := class_with_own_equality(key):
+            if not self.has_warned:
+                self.has_warned = True
+                print(f"warning: {kind.__name__} has its own __eq__, but keys share state only if their pickles are equal; {COMPARED_PARTS}")
+            # A copy, since the function may change its key later.
+            if (other := self.first_equal(own := key_of(stored))) is not own:
+                raise Refusal(f"the keys {other!r:.200} and {key!r:.200} are equal, but their pickles differ; {COMPARED_PARTS}")
+        self.checked.add(stored)
+
+    def first_equal(self, key: Any) -> Any:
+        with suppress(TypeError):
+            return self.hashable.setdefault(key, key)
+        for other in self.others:
+            # Many an `__eq__` expects its own class.
+            with suppress(AttributeError, TypeError, ValueError):
+                if key == other:
+                    return other
+        self.others.append(key)
+        return key
 
 
 class Apart:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pickle
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from operator import itemgetter, length_hint
 from typing import Any, Generic, TypeVar
 
 from .channel import PROCESSING_TIMER
@@ -74,29 +75,57 @@ class ListState(State, Generic[T]):
         return iter(self.get())
 
 
+class Entries(Iterator[T]):
+    """An iterator over the items of a map, or over their first or second parts."""
+
+    def __init__(self, of: MapMethods[Any, Any], part: int | None) -> None:
+        self.of, items = of, of._items()
+        # A list tells its last item by the length of its rest, which costs a loop nothing.
+        self.passed: list[tuple[Any, Any]] = items if isinstance(items, list) else []
+        self.rest = iter(items) if isinstance(items, list) else noting_last(items, self.passed)
+        self.parts: Iterator[Any] = self.rest if part is None else map(itemgetter(part), self.rest)
+
+    def __iter__(self) -> Iterator[T]:
+        return self.parts
+
+    def __next__(self) -> T:
+        return next(self.parts)  # type: ignore[no-any-return]
+
+    def remove(self) -> None:
+        """Removes the entry that it gave last."""
+        if not (count := len(self.passed) - length_hint(self.rest)):
+            raise ValueError("remove needs an entry; call next first")
+        self.of.remove(self.passed[count - 1][0])
+
+
+def noting_last(items: Iterable[T], last: list[T]) -> Iterator[T]:
+    for item in items:
+        last[:] = (item,)
+        yield item
+
+
 class MapMethods(Generic[K, T]):
-    """What follows from `get`, `contains`, `put`, `remove` and `items`."""
+    """What follows from `get`, `contains`, `put`, `remove` and `_items`."""
 
     get: Callable[[K], T | None]
     contains: Callable[[K], bool]
     put: Callable[[K, T], None]
     remove: Callable[[K], None]
-    items: Callable[[], Iterable[tuple[K, T]]]
+    _items: Callable[[], Iterable[tuple[K, T]]]
 
-    def put_all(self, dict_value: Mapping[K, T]) -> None:
-        for key, value in dict_value.items():
+    def put_all(self, dict_value: Mapping[K, T] | Iterable[tuple[K, T]]) -> None:
+        # PyFlink documents a dict, but takes pairs.
+        for key, value in dict_value.items() if hasattr(dict_value, "items") else dict_value:
             self.put(key, value)
 
-    def keys(self) -> Iterable[K]:
-        items = self.items()
-        return [key for key, _ in items] if isinstance(items, list) else (key for key, _ in items)
+    def items(self) -> Entries[tuple[K, T]]:
+        return Entries(self, None)
 
-    def values(self) -> Iterable[T]:
-        items = self.items()
-        return [value for _, value in items] if isinstance(items, list) else (value for _, value in items)
+    def keys(self) -> Entries[K]:
+        return Entries(self, 0)
 
-    def is_empty(self) -> bool:
-        return not any(True for _ in self.items())
+    def values(self) -> Entries[T]:
+        return Entries(self, 1)
 
     def __getitem__(self, key: K) -> T | None:
         return self.get(key)
@@ -135,7 +164,7 @@ class MapState(State, MapMethods[K, T]):
         if paged := self.store.record.get(self.slot):
             paged.remove(self.store, key)
 
-    def items(self) -> Iterable[tuple[K, T]]:
+    def _items(self) -> Iterable[tuple[K, T]]:
         paged: PagedMap | None = self.store.record.get(self.slot)
         return [] if paged is None else paged.items(self.store)
 
@@ -183,8 +212,11 @@ class BroadcastState(MapMethods[K, T]):
     def remove(self, key: K) -> None:
         self.writable().pop(key, None)
 
-    def items(self) -> Iterable[tuple[K, T]]:
+    def _items(self) -> Iterable[tuple[K, T]]:
         return list(self.entries.items())
+
+    def is_empty(self) -> bool:
+        return not self.entries
 
     def clear(self) -> None:
         self.writable().clear()
@@ -271,9 +303,9 @@ class ExpiringMap(MapState[Any, Any]):
     def put(self, key: Any, value: Any) -> None:
         super().put(key, self.lifetime.stamped(self.slot, value))
 
-    def items(self) -> Iterable[tuple[Any, Any]]:
-        return [(key, value) for key, (_, value) in super().items() if self.contains(key)]
+    def _items(self) -> Iterable[tuple[Any, Any]]:
+        return [(key, value) for key, (_, value) in super()._items() if self.contains(key)]
 
     def is_empty(self) -> bool:
         now = now_ms()
-        return not any(end > now for _, (end, _) in super().items())
+        return not any(end > now for _, (end, _) in super()._items())

@@ -10,7 +10,7 @@ from weakref import WeakSet
 from flott_host.pyflink import Refusal
 
 from .channel import FETCH, VALUE, Channel
-from .pickles import IMMUTABLE, OPENS_OBJECTS, UNPICKLABLE, NameOrders, checked, dumps, key_bytes, stable_hash
+from .pickles import IMMUTABLE, OPENS_OBJECTS, UNPICKLABLE, NameOrders, NoStableHash, checked, dumps, key_bytes, stable_hash
 
 Record = dict[Any, Any]
 
@@ -22,6 +22,8 @@ CACHED_MAX = 500_000
 GROWTH_BYTES_MAX = 256 << 20
 # A list, or a map that is iterated, keeps pages with so many pickled bytes decoded. One that leaves is written if it has changed.
 DECODED_BYTES_MAX = 8 << 20
+# The revision of a map that has met a key without a stable hash.
+ONE_PAGE = -1
 
 
 def resident_bytes() -> int:
@@ -266,12 +268,14 @@ class PagedMap:
         self.slot, self.count, self.size, self.readers = slot, count, size, 0
         self.first = first or {}
         # A stored map keeps the hash by which its keys are spread.
-        self.revision = OPENS_OBJECTS if count == 1 else revision
+        self.revision = OPENS_OBJECTS if count == 1 and revision != ONE_PAGE else revision
         self.pages: dict[int, dict[Any, Any]] = {}
         self.used: set[int] = set()
         # Of what is stored of the cached pages.
         self.hashes: dict[int, int] = {}
         self.has_lost_pages, self.read_bytes = False, 0
+        # The keys of the pages that were joined while the map was read.
+        self.joined: dict[int, list[Any]] = {}
 
     def __reduce__(self) -> tuple[Any, ...]:
         return PagedMap, (self.slot, self.first, self.count, self.size, self.revision)
@@ -296,7 +300,21 @@ class PagedMap:
         return self.pages[number]
 
     def page_of(self, store: Store, key: Any) -> dict[Any, Any]:
-        return self.first if self.count == 1 else self.page(store, self.number_of(key))
+        try:
+            return self.first if self.count == 1 else self.page(store, self.number_of(key))
+        except NoStableHash:
+            self.join(store)
+            return self.first
+
+    def join(self, store: Store) -> None:
+        for number in range(1, self.count):
+            page = self.pages.pop(number) if number in self.pages else self.stored(store, number)
+            self.first.update(page)
+            if self.readers:
+                self.joined[number] = list(page)
+            store.channel.add(VALUE, store.key, page_name(self.slot, number))
+        self.count, self.size, self.revision = 1, len(self.first), ONE_PAGE
+        self.used.clear()
 
     def put(self, store: Store, key: Any, value: Any) -> bool:
         """Returns whether the key is new."""
@@ -304,7 +322,7 @@ class PagedMap:
         is_new = key not in page
         page[key] = value
         self.size += is_new
-        if self.size > self.count * PAGE_ITEMS and not self.readers:
+        if self.size > self.count * PAGE_ITEMS and not self.readers and self.revision != ONE_PAGE:
             self.split(store)
         return is_new
 
@@ -312,7 +330,12 @@ class PagedMap:
         new = self.count
         source = self.page(store, new - (1 << new.bit_length() - 1))
         self.count += 1
-        self.pages[new] = {key: source.pop(key) for key in list(source) if self.number_of(key) == new}
+        try:
+            moved = [key for key in source if self.number_of(key) == new]
+        except NoStableHash:
+            self.count = new
+            return self.join(store)
+        self.pages[new] = {key: source.pop(key) for key in moved}
         self.page(store, new)
         store.cached_items += PAGE_ITEMS // 4
 
@@ -332,13 +355,15 @@ class PagedMap:
         return list(self.first.items()) if self.count == 1 else self.items_by_page(store)
 
     def items_by_page(self, store: Store) -> Iterator[tuple[Any, Any]]:
-        self.readers += 1
+        self.readers, count = self.readers + 1, self.count
         try:
             yield from list(self.first.items())
-            for number in range(1, self.count):
+            for number in range(1, count):
                 if self.has_lost_pages:
                     raise Refusal(f"{label(self.slot)} was cleared while it was read; copy it first, with list(state.items())")
-                if self.size:
+                if number in self.joined:
+                    yield from [(key, self.first[key]) for key in self.joined[number] if key in self.first]
+                elif self.size:
                     yield from self.read(store, number)
         finally:
             self.readers -= 1

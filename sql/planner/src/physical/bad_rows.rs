@@ -7,6 +7,7 @@ use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput, Ki
 use flott_dataflow::context::{OperatorContext, OperatorMetrics};
 use flott_dataflow::dead_letters::{self, Letter};
 use flott_dataflow::element::Signal;
+use flott_dataflow::key::stable_hash;
 use flott_dataflow::origins;
 use flott_dataflow::stage::Flow;
 use flott_schema::{Error, ErrorCode, Result};
@@ -16,6 +17,7 @@ use serde_json::Value;
 
 use super::passing;
 use super::stateless::{Calc, NotNull};
+use crate::exprs::has_floats;
 
 /// Visits, in order, the results of parts of a batch, and the position and error of each row that has a bad value.
 pub fn in_parts<T>(
@@ -61,6 +63,8 @@ pub struct Blame {
     pub names: Vec<String>,
     pub types: Vec<Type>,
     pub zone: ZoneId,
+    /// The columns in which a retraction may differ from its row.
+    pub varying: Vec<usize>,
     /// Whether its batches are those of a source's reader.
     pub is_at_source: bool,
     pub sends_letters: bool,
@@ -96,6 +100,15 @@ impl Blame {
         }
         let data = self.data(batch, row);
         dead_letters::send(operator, Letter { place, reason: error.to_string(), data, ..Letter::default() })
+    }
+
+    /// A hash that a row shares with its retraction. A source may spell floats and collections otherwise there.
+    pub fn identity(&self, batch: &ChangeBatch, row: usize) -> u64 {
+        let is_stable = |at: usize| {
+            !self.varying.contains(&at) && !self.types[at].is_nested() && !has_floats(&self.types[at])
+        };
+        let all = texts(batch, row, &self.types, self.zone).filter(|(at, _)| is_stable(*at));
+        stable_hash(&Vec::from_iter(all.map(|(_, text)| text)))
     }
 
     /// A row as a JSON object.

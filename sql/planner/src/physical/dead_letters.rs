@@ -96,6 +96,7 @@ impl Plan {
             names: input.names.clone(),
             types: input.types.clone(),
             zone: self.settings.zone,
+            varying: input.drift.varying(),
             is_at_source: matches!(input.step, Step::Scan(_)) && !input.retracts(),
             sends_letters: self.sends_letters(at),
         }
@@ -117,8 +118,19 @@ impl Plan {
         if let Some((left_width, sliced)) = search {
             compiled = compiled.with_bounds(left_width, sliced, zone)?;
         }
-        let blame =
-            Blame { names: names.into(), types, is_at_source: false, sends_letters, ..self.blame(at, at) };
+        let (mut varying, mut offset) = (Vec::new(), 0);
+        for (input, _) in self.nodes[at].1.iter().map(|input| &self.nodes[*input]) {
+            varying.extend(input.drift.varying().into_iter().map(|column| offset + column));
+            offset += input.types.len();
+        }
+        let blame = Blame {
+            names: names.into(),
+            types,
+            varying,
+            is_at_source: false,
+            sends_letters,
+            ..self.blame(at, at)
+        };
         Ok(PairTest { strict: Some(Arc::new(compiled)), blame: expr.can_fail().then(|| blame.into()) })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A calc or a join over retractions leaves such a row or pair out, and counts it in one task of the job. Its retraction fails in the same
 //! way, and is counted off. An error that is still counted at a whole cut fails the job, before that checkpoint is
-//! complete.
+//! complete. So does the retraction of a row that was never counted, since an earlier query has written it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +46,9 @@ const MESSAGES_MAX: usize = 1000;
 const LETTERS_MAX: usize = 100_000;
 /// In such a message, it precedes the place and the row.
 const SEPARATOR: char = '\0';
+/// In any other, it precedes the row's hash. Without that, the retraction of an old row would count off a new one.
+const BEFORE_HASH: char = '\x01';
+const HASH_DIGITS: usize = 16;
 /// How long an error lasts before it asks for a checkpoint, or without checkpoints fails the job.
 const PATIENCE_MS: i64 = 1000;
 
@@ -69,8 +72,26 @@ impl Failure {
         let labels = as_null_error(error).as_ref().unwrap_or(error).labels();
         if blame.sends_letters {
             message += &format!("{SEPARATOR}{}{SEPARATOR}{}", blame.line, blame.data(batch, row));
+        } else {
+            message += &format!("{BEFORE_HASH}{:0HASH_DIGITS$x}", blame.identity(batch, row));
         }
         Failure { rows: if comes { 1 } else { -1 }, message, labels }
+    }
+
+    fn without_hash(&self) -> &str {
+        let parts = self.message.rsplit_once(BEFORE_HASH).filter(|(_, hash)| hash.len() == HASH_DIGITS);
+        parts.map_or(&self.message, |(message, _)| message)
+    }
+
+    fn error(&self) -> Error {
+        let message = self.without_hash().split(SEPARATOR).next().unwrap_or_default();
+        // Leaving out the retraction of a row that has gone on would keep that row.
+        let origin = if self.rows < 0 {
+            "; that is an old row, perhaps from before the query was edited, so change the query to accept it"
+        } else {
+            ""
+        };
+        ErrorCode::InvalidValue.error(format!("{message}{origin}")).with_labels(self.labels.clone())
     }
 }
 
@@ -246,7 +267,14 @@ struct Judge {
 }
 
 impl Judge {
-    fn count(&mut self, failure: Failure) {
+    fn count(&mut self, mut failure: Failure) {
+        // An earlier version has counted by the message alone.
+        if failure.rows < 0
+            && !self.counts.contains_key(&failure.message)
+            && self.counts.contains_key(failure.without_hash())
+        {
+            failure.message = failure.without_hash().into();
+        }
         // While others are counted, a new message may belong to one of them.
         let has_room = self.others.is_none()
             && self.counts.len() < if self.sends_letters { LETTERS_MAX } else { MESSAGES_MAX };
@@ -260,6 +288,11 @@ impl Judge {
         self.others.take_if(|others| others.rows == 0);
         let is_timed = !self.is_bounded && self.all().next().is_some();
         self.due_ms = if is_timed { self.due_ms.min(self.ctx.task.now_ms() + PATIENCE_MS) } else { i64::MAX };
+    }
+
+    fn may_have_counted(&self, failure: &Failure) -> bool {
+        self.others.is_some()
+            || [&failure.message, failure.without_hash()].iter().any(|key| self.counts.contains_key(*key))
     }
 
     fn all(&self) -> impl Iterator<Item = &Failure> {
@@ -277,18 +310,8 @@ impl Judge {
             let letter = Letter { place, reason, data, ..Letter::default() };
             (0..rows).try_for_each(|_| dead_letters::send(&self.ctx.metrics, letter.clone()))?;
         }
-        let error = |one: &Failure| {
-            let message = one.message.split(SEPARATOR).next().unwrap_or_default();
-            // Leaving out the retraction of a row that has gone on would keep that row.
-            let origin = if one.rows < 0 {
-                "; that is an old row, perhaps from before the query was edited, so change the query to accept it"
-            } else {
-                ""
-            };
-            ErrorCode::InvalidValue.error(format!("{message}{origin}")).with_labels(one.labels.clone())
-        };
         self.due_ms = i64::MAX;
-        self.all().next().map(error).map_or(Ok(()), Err)
+        self.all().next().map(Failure::error).map_or(Ok(()), Err)
     }
 }
 
@@ -308,7 +331,13 @@ impl Operator for Judge {
     }
 
     fn process(&mut self, batch: Batch<Failure>, _out: &mut Collector<()>) -> Result<()> {
-        batch.records.into_iter().for_each(|failure| self.count(failure));
+        for failure in batch.records {
+            // The new half of an update must not count off the old one.
+            if failure.rows < 0 && !self.sends_letters && !self.may_have_counted(&failure) {
+                return Err(failure.error());
+            }
+            self.count(failure);
+        }
         Ok(())
     }
 

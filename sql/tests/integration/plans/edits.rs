@@ -301,6 +301,15 @@ fn edits_that_would_leave_wrong_rows_are_refused() {
             "{edited}: {lines:#?}"
         );
     }
+    let wider = tables(FAST) + &keyed.replace("a BIGINT", "a BIGINT, b BIGINT");
+    for (columns, is_refused) in [("COUNT(*), g, 0", true), ("g, 0, COUNT(*)", false)] {
+        let lines = explained(&job.path, &wider, &statements.replace("g, COUNT(*)", columns)).unwrap();
+        assert_eq!(
+            lines.iter().any(|line| line.contains("its key is computed otherwise")),
+            is_refused,
+            "{lines:#?}"
+        );
+    }
 }
 
 #[test]
@@ -312,4 +321,22 @@ fn a_filter_on_stored_rows_outlasts_a_second_edit() {
     let second = Killed::when(&(recovery + &script(20, "WHERE a.id > 3")), |_| true);
     let pairs = added(&second.restore(&script(FAST, "WHERE a.id > 3").replace("0 FROM", "1 FROM")), "pairs");
     assert_eq!(pairs.iter().map(|row| row[0]).min(), Some(4));
+}
+
+#[test]
+fn an_old_row_does_not_hide_the_error_of_a_new_one() {
+    // The rows of the first query are updated. Of the second, a new row comes before an old one goes.
+    let groups = [
+        "SUM(n) FROM t GROUP BY k",
+        "0 FROM (SELECT id, id / 380 - id / 390 AS k FROM t WHERE id IN (1, 380, 390)) GROUP BY k HAVING COUNT(*) = 1",
+    ];
+    check_all("hidden errors", &groups, |rest| {
+        let script = |rate, zero: &str| {
+            tables(rate) + &set_of(&format!("{SUMS} INSERT INTO extra SELECT k, {zero}, {rest};"))
+        };
+        let job = Killed::when(&script(20, "MIN(id / 1000)"), |_| true);
+        let output = job.restore(&script(FAST, "7 / MIN(id / 1000)"));
+        let said = String::from_utf8_lossy(&output.stderr);
+        if said.contains("that is an old row") { Ok(()) } else { Err(format!("{rest}: {said}")) }
+    });
 }

@@ -71,6 +71,17 @@ impl<'a> Side<'a> {
         found
     }
 
+    /// What a sink gets for the columns of its primary key.
+    fn sink_key(&self, at: usize) -> Vec<Term> {
+        let Step::Sink(table) = self.node(at).step else { return Vec::new() };
+        let written = &self.shapes[self.inputs(at)[0]].columns;
+        self.plan.tables.sinks[table]
+            .primary_key
+            .iter()
+            .filter_map(|column| written.get(*column).copied())
+            .collect()
+    }
+
     fn statements(&self, sink: &str) -> usize {
         self.plan.tables.sinks.iter().filter(|other| other.name == sink).count()
     }
@@ -418,21 +429,19 @@ impl Comparison<'_> {
     /// Whether a node before a sink may delete rows, by a key that the sink has not got before.
     fn has_other_key(&self, at: usize, keys: usize) -> bool {
         let is_sink = |side: &Side<'_>, at| matches!(side.node(at).step, Step::Sink(_));
-        let written = |side: &Side<'_>, sink| side.shapes[side.inputs(sink)[0]].columns.clone();
         let sink = (at..self.new.shapes.len())
             .find(|sink| is_sink(&self.new, *sink) && self.new.way_to(*sink).contains(&at));
-        let now = sink.map(|sink| written(&self.new, sink)).unwrap_or_default();
+        let now = sink.map(|sink| self.new.sink_key(sink)).unwrap_or_default();
         let input = self.new.inputs(at)[0];
-        let had_the_key = |before: Vec<Term>| {
-            // Two columns may have changed places, but a new column moves the others.
-            self.new.shapes[input].columns.iter().take(keys).all(|term| match before.len() == now.len() {
-                true => before.iter().zip(&now).any(|pair| pair == (term, term)),
-                false => before.contains(term),
-            })
+        let had_the_key = |other: usize| {
+            let (written, key) =
+                (&self.old.shapes[self.old.inputs(other)[0]].columns, self.old.sink_key(other));
+            self.new.shapes[input].columns.iter().take(keys).all(|term| written.contains(term))
+                && (key.is_empty() || now.is_empty() || key == now)
         };
-        let sinks = (0..self.is_taken.len())
+        let mut sinks = (0..self.is_taken.len())
             .filter(|other| is_sink(&self.old, *other) && self.share_a_sink(at, *other));
-        !self.never_deletes(input) && !sinks.map(|other| written(&self.old, other)).any(had_the_key)
+        !self.never_deletes(input) && !sinks.any(had_the_key)
     }
 
     /// Whether each retraction of a node is followed by a new row of its group.
