@@ -376,19 +376,23 @@ class ListView(list):  # type: ignore[type-arg]
 class Advancing:
     """A view of a dict that takes `next`. PyFlink gives an iterator where state backs a MapView, and otherwise a view."""
 
-    of_dict: Any
+    of_dict: Callable[[Any], Any]
     _mapping: Any
     rest: Iterator[Any] | None = None
 
     def __iter__(self) -> Iterator[Any]:
-        return self.rest or iter(self.of_dict(self._mapping))
+        entries: Iterable[Any] = self.rest or self.of_dict(self._mapping)
+        return iter(entries)
 
     def __next__(self) -> Any:
         self.rest = iter(self)
         return next(self.rest)
 
+    def __contains__(self, one: object) -> bool:
+        return one in self.of_dict(self._mapping)
+
     def __reversed__(self) -> Iterator[Any]:
-        return reversed(self.of_dict(self._mapping))
+        return reversed(list(self.of_dict(self._mapping)))
 
 
 def advancing(view: type, of_dict: Any) -> Any:

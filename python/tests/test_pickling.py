@@ -309,6 +309,7 @@ def test_maps_give_iterators(count):
         assert sorted([first, *keys]) == list(range(count)) and next(keys, None) is None
     assert len(view.keys()) == count and pickle.loads(pickle.dumps(view)) == dict(view) == dict(view.items())
     entries = MapState(store, "m")
+    assert len(entries.keys()) == count
     for value in (values := entries.values()):
         if value % 2:
             values.remove()

@@ -100,13 +100,15 @@ def compared_fields(key: Any) -> dict[str, Any] | None:
     return {name: getattr(key, name) for name in names[1]} if names else None
 
 
-@lru_cache(maxsize=256)
-def has_own_equality(kind: type) -> bool:
+def read_own_equality(kind: type) -> bool:
     """Whether only the class knows which of its objects are equal. A path is pickled as the parts that it was made of."""
     if not isinstance(equals := kind.__eq__, FunctionType) or field_names(kind):
         return False
     package = (equals.__module__ or "").partition(".")[0]
     return package not in PICKLED_ALIKE or package == "pathlib"
+
+
+has_own_equality: Callable[[type], bool] = lru_cache(maxsize=256)(read_own_equality)
 
 
 def class_with_own_equality(key: Any) -> type | None:
@@ -246,7 +248,7 @@ class EqualKeys:
         if kind := class_with_own_equality(key):
             if not self.has_warned:
                 self.has_warned = True
-                print(f"warning: {kind.__name__} has its own __eq__, but keys share state only if their pickles are equal; {COMPARED_PARTS}")
+                print(f"warning: {kind.__name__} has its own __eq__, but only keys with equal pickles share state; {COMPARED_PARTS}")
             # A copy, since the function may change its key later.
             if (other := self.first_equal(own := key_of(stored))) is not own:
                 raise Refusal(f"the keys {other!r:.200} and {key!r:.200} are equal, but their pickles differ; {COMPARED_PARTS}")

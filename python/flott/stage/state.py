@@ -5,7 +5,7 @@ from __future__ import annotations
 import pickle
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from operator import itemgetter, length_hint
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NoReturn, TypeVar
 
 from .channel import PROCESSING_TIMER
 from .pickles import checked, dumps
@@ -75,14 +75,29 @@ class ListState(State, Generic[T]):
         return iter(self.get())
 
 
+class Noting:
+    """The items of a long map, and how far they are read."""
+
+    def __init__(self, items: Iterator[tuple[Any, Any]], size: int) -> None:
+        self.items, self.size, self.count = items, size, 0
+        self.last: tuple[Any, Any] = None, None
+
+    def __len__(self) -> int:
+        return self.size
+
+    def __iter__(self) -> Iterator[tuple[Any, Any]]:
+        for self.count, self.last in enumerate(self.items, 1):
+            yield self.last
+
+
 class Entries(Iterator[T]):
     """An iterator over the items of a map, or over their first or second parts."""
 
     def __init__(self, of: MapMethods[Any, Any], part: int | None) -> None:
         self.of, items = of, of._items()
-        # A list tells its last item by the length of its rest, which costs a loop nothing.
-        self.passed: list[tuple[Any, Any]] = items if isinstance(items, list) else []
-        self.rest = iter(items) if isinstance(items, list) else noting_last(items, self.passed)
+        # A list tells its place by the length of its rest, which costs a loop nothing.
+        self.all: list[tuple[Any, Any]] | Noting = items if isinstance(items, list) else Noting(iter(items), of._size())
+        self.rest = iter(self.all)
         self.parts: Iterator[Any] = self.rest if part is None else map(itemgetter(part), self.rest)
 
     def __iter__(self) -> Iterator[T]:
@@ -91,17 +106,17 @@ class Entries(Iterator[T]):
     def __next__(self) -> T:
         return next(self.parts)  # type: ignore[no-any-return]
 
+    def __len__(self) -> int:
+        return length_hint(self.rest) if isinstance(self.all, list) else max(self.all.size - self.all.count, 0)
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("it holds an iterator over map state, of which list() makes a value")
+
     def remove(self) -> None:
         """Removes the entry that it gave last."""
-        if not (count := len(self.passed) - length_hint(self.rest)):
+        if not (count := len(self.all) - len(self)):
             raise ValueError("remove needs an entry; call next first")
-        self.of.remove(self.passed[count - 1][0])
-
-
-def noting_last(items: Iterable[T], last: list[T]) -> Iterator[T]:
-    for item in items:
-        last[:] = (item,)
-        yield item
+        self.of.remove((self.all[count - 1] if isinstance(self.all, list) else self.all.last)[0])
 
 
 class MapMethods(Generic[K, T]):
@@ -112,6 +127,8 @@ class MapMethods(Generic[K, T]):
     put: Callable[[K, T], None]
     remove: Callable[[K], None]
     _items: Callable[[], Iterable[tuple[K, T]]]
+    # Only if `_items` gives no list.
+    _size: Callable[[], int]
 
     def put_all(self, dict_value: Mapping[K, T] | Iterable[tuple[K, T]]) -> None:
         # PyFlink documents a dict, but takes pairs.
@@ -167,6 +184,9 @@ class MapState(State, MapMethods[K, T]):
     def _items(self) -> Iterable[tuple[K, T]]:
         paged: PagedMap | None = self.store.record.get(self.slot)
         return [] if paged is None else paged.items(self.store)
+
+    def _size(self) -> int:
+        return int(self.store.record[self.slot].size)
 
     def is_empty(self) -> bool:
         return self.slot not in self.store.record
