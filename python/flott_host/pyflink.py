@@ -391,8 +391,8 @@ class Advancing:
     def __contains__(self, one: object) -> bool:
         return one in self.of_dict(self._mapping)
 
-    def __reversed__(self) -> Iterator[Any]:
-        return reversed(list(self.of_dict(self._mapping)))
+    def __reversed__(self) -> Any:
+        return reversed(self.of_dict(self._mapping))
 
 
 def advancing(view: type, of_dict: Any) -> Any:

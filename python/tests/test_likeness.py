@@ -22,7 +22,7 @@ from flott import datastream as ds
 from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS, PagedMap
-from flott.tableapi import ChangelogMode, EnvironmentSettings, StreamTableEnvironment, TableEnvironment, col, lit
+from flott.tableapi import ChangelogMode, EnvironmentSettings, Schema, StreamTableEnvironment, TableEnvironment, col, lit
 from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf, udf
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
@@ -672,6 +672,13 @@ def test_upserts_keep_the_deletes_of_a_filter_and_inserts_take_no_retraction(env
     assert kinds(f"{sums} HAVING SUM(v) < 50") in (["+I", "-D", "+I"], ["+I"])
     largest = "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) AS r FROM w) WHERE r = 1"
     assert kinds(largest) in (["+I", "+U"], ["+I"])
+    top = tables.sql_query(f"{sums} ORDER BY s DESC LIMIT 3")
+    with pytest.raises(NotImplementedError, match="need their key"):
+        tables.to_changelog_stream(top, changelog_mode=ChangelogMode.upsert())
+    *_, last = tables.to_changelog_stream(top, Schema().primary_key("k"), ChangelogMode.upsert()).execute_and_collect()
+    assert (str(last.get_row_kind())[0], *last) == ("+", "a", 11)
+    first = tables.sql_query(f"SELECT * FROM ({sums}) LIMIT 1")
+    assert tables.to_changelog_stream(first, changelog_mode=ChangelogMode.upsert()).get_name() == "map"
     changes = env.from_collection([Row("a", 1), Row.of_kind(RowKind.DELETE, "a", 1)], type)
     with pytest.raises(flott.Error, match="use from_changelog_stream"):
         list(tables.from_data_stream(changes).execute().collect())

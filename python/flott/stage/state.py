@@ -86,8 +86,9 @@ class Noting:
         return self.size
 
     def __iter__(self) -> Iterator[tuple[Any, Any]]:
-        for self.count, self.last in enumerate(self.items, 1):
-            yield self.last
+        for item in self.items:
+            self.count, self.last = self.count + 1, item
+            yield item
 
 
 class Entries(Iterator[T]):

@@ -5,23 +5,28 @@ from __future__ import annotations
 import datetime
 import decimal
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from flott_host.pyflink import Row, RowKind
 
 from ..datastream.common import Instant, Unsupported
+from ..datastream.descriptors import ValueStateDescriptor
 from ..datastream.endpoints import Columns
+from ..datastream.functions import KeyedProcessFunction
 from ..datastream.graph import Query
 from ..datastream.streams import DataStream
 from ..datastream.translation import TIME, Translation, with_watermarks
 from ..datastream.typeinfo import TypeInformation, Types
 from ..errors import warn
+from ..stage.context import RuntimeContext
 from ..text import identifier
 from .expressions import Expression, text_of
 from .schema import ResolvedSchema, Schema
 
 KIND = "$kind"
+INSERTS = " changelog=[I]"
+GIVE_KEY = "pass Schema.new_builder().primary_key(..).build() to to_changelog_stream"
 TYPES: list[tuple[Any, str]] = [
     (bool, "BOOLEAN"),
     (int, "BIGINT"),
@@ -106,10 +111,51 @@ def to_stream(view: str, schema: ResolvedSchema, with_kinds: bool) -> tuple[Quer
     return query, Types.ROW_NAMED(names, types)
 
 
-def ends_in_grouping(plan: str) -> bool:
+def ends_in_grouping(steps: Sequence[str]) -> bool:
     """Whether an old row is always followed by the new row of its key. Behind a filter or a join it may be the last."""
-    steps = (step for step in re.findall(r"(?m)^\s*#\d+ (.*)", plan) if not step.startswith("Calc(") or "where=[" in step)
-    return bool(re.match(r"GroupAggregate\(|Rank\(.*\blimit=\[1\]", next(steps, "")))
+    last, before, *_ = *(step for step in steps if not step.startswith("Calc(") or "where=[" in step), "", ""
+    # The first of rows that change may be followed by that of another key.
+    return last.startswith("GroupAggregate(") or bool(re.match(r"Rank\(.*\blimit=\[1\]", last)) and INSERTS in before
+
+
+def to_upserts(changes: DataStream[Row], plan: str, key: Sequence[str]) -> DataStream[Row]:
+    if key:
+        return changes.key_by(lambda row: tuple(row.get_fields_by_names(key))).process(Upserts(), changes.get_type())
+    steps = re.findall(r"(?m)^\s*#\d+ (.*)", plan)
+    if ends_in_grouping(steps):
+        return changes.filter(lambda row: row.get_row_kind() is not RowKind.UPDATE_BEFORE)
+    changing = [step for step in steps if INSERTS not in step]
+    if any(re.match(r"Over\(|Rank\((?!.*\blimit=\[1\])", step) for step in changing):
+        raise Unsupported(f"upserts of a top-N or an OVER need their key, since a delete may follow the row that replaces it; {GIVE_KEY}")
+    if any(step.startswith(("Join(", "Union(")) for step in changing):
+        warn(f"in upserts of a join or a union, a delete may follow the row that replaces it; {GIVE_KEY}")
+    return changes.map(as_upsert, changes.get_type())
+
+
+class Upserts(KeyedProcessFunction):
+    """Gives the latest live row of each key, in whatever order its new row and the retraction of its old one come."""
+
+    def open(self, runtime_context: RuntimeContext) -> None:
+        self.live = runtime_context.get_state(ValueStateDescriptor("live"))
+
+    def process_element(self, row: Row, _context: Any) -> Iterator[Row]:
+        live, values = self.live.value() or [], list(row)
+        if row.get_row_kind() in (RowKind.INSERT, RowKind.UPDATE_AFTER):
+            live.append(values)
+            kind = RowKind.UPDATE_AFTER if len(live) > 1 else RowKind.INSERT
+        else:
+            # NaN is not equal to itself.
+            at = next((at for at, one in enumerate(live) if one == values or repr(one) == repr(values)), None)
+            if at is None:
+                return
+            del live[at]
+            if at < len(live):
+                return
+            kind = RowKind.UPDATE_AFTER if live else RowKind.DELETE
+        self.live.update(live or None)
+        upsert = Row.named(row._fields, live[-1] if live else values)
+        upsert.set_row_kind(kind)
+        yield upsert
 
 
 def as_upsert(row: Row) -> Row:

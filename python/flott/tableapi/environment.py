@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from enum import Enum
 from typing import Any
 
-from flott_host.pyflink import Declaration, Row, RowKind, declared
+from flott_host.pyflink import Declaration, Row, declared
 
 from ..datastream.common import Configuration, Length, Refusing, Unsupported, ignored, milliseconds
 from ..datastream.environment import StreamExecutionEnvironment
@@ -373,14 +373,13 @@ class StreamTableEnvironment(TableEnvironment):
         return self._to_stream(table, False)
 
     def to_changelog_stream(self, table: Table, target_schema: Schema | None = None, changelog_mode: Enum | None = None) -> DataStream[Row]:
-        if target_schema:
-            raise Unsupported("to_changelog_stream with a schema is not supported; select and cast the columns first")
+        schema = target_schema or Schema()
+        if schema._columns or schema._watermark:
+            raise Unsupported("to_changelog_stream takes a schema with only a primary key; select and cast the columns first")
+        if unknown := [name for name in schema._key if name not in table._schema.get_column_names()]:
+            raise ValueError(f"the table has no column '{unknown[0]}' for the primary key")
         changes = self._to_stream(table, changelog_mode is not Mode.INSERT_ONLY)
-        if changelog_mode is not Mode.UPSERT:
-            return changes
-        if conversions.ends_in_grouping(table.explain()):
-            return changes.filter(lambda row: row.get_row_kind() is not RowKind.UPDATE_BEFORE)
-        return changes.map(conversions.as_upsert, changes.get_type())
+        return conversions.to_upserts(changes, table.explain(), schema._key) if changelog_mode is Mode.UPSERT else changes
 
     def to_append_stream(self, table: Table, type_info: TypeInformation) -> DataStream[Any]:
         convert = type_info.converter() or (lambda row: row[0])
