@@ -163,7 +163,7 @@ class Ticking(ds.KeyedProcessFunction):
         ctx.timer_service().register_event_time_timer(7)
 
     def on_timer(self, timestamp, ctx):
-        yield timestamp, ctx.time_domain().name
+        yield ctx.timestamp(), ctx.time_domain().name
         if timestamp == 5:
             ctx.timer_service().delete_processing_time_timer(6)
             ctx.timer_service().register_processing_time_timer(5 * 10**12)

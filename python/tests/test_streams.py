@@ -7,6 +7,7 @@ import sys
 import time
 from collections import Counter
 from decimal import Decimal
+from types import SimpleNamespace
 
 import cloudpickle
 import pytest
@@ -15,7 +16,8 @@ from programs import ledger_files
 import flott
 from flott import datastream as ds
 from flott.datastream.endpoints import Callback
-from flott.stage.store import PAGE_ITEMS
+from flott.stage.state import AggregatingState, ValueState
+from flott.stage.store import PAGE_ITEMS, Store
 from flott.tableapi import StreamTableEnvironment, udf
 from flott_host.pyflink import Refusal
 
@@ -62,6 +64,26 @@ def test_sessions_merge_in_any_order(env):
     counted = sessions.reduce(lambda one, other: (one[0], min(one[1], other[1]), sum((*one[2:], *other[2:])) + 1))
     wanted = [(key, start, count) for key in "ab" for start in (0, 1000, 2000) for count in (989, 990)]
     assert sorted(listed.union(counted).execute_and_collect()) == wanted
+
+
+def test_sessions_refuse_state_for_each_window(env):
+    class Firings(ds.ProcessWindowFunction):
+        def process(self, key, context, elements):
+            yield context.window_state().get_state(ds.ValueStateDescriptor("firings")).value()
+
+    with pytest.raises(flott.Error, match="use global_state"):
+        list(timed(env, [("a", 1)]).window(ds.EventTimeSessionWindows.with_gap(2)).process(Firings()).execute_and_collect())
+
+
+def test_a_trigger_by_the_clock_fires_again_for_a_window_that_the_clock_has_passed():
+    timers, store = [], Store(None)
+    store.record, trigger, window = {}, ds.ContinuousProcessingTimeTrigger.of(5), ds.TimeWindow(0, 10)
+    planned = AggregatingState(ValueState(store, "planned"), trigger.next.function)
+    ctx = SimpleNamespace(get_partitioned_state=lambda _: planned, get_current_processing_time=lambda: 20)
+    ctx.register_processing_time_timer = timers.append
+    for _ in range(2):
+        trigger.on_element(None, 1, window, ctx)
+        assert trigger.on_processing_time(timers.pop(), window, ctx).is_fire() and not timers
 
 
 class Model(ds.KeyedProcessFunction):

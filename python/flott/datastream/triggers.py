@@ -116,10 +116,12 @@ class ContinuousTrigger(Trigger):
 
     def on_time(self, time: int, window: Any, ctx: Any) -> TriggerResult:
         planned = ctx.get_partitioned_state(self.next)
-        if time != window.max_timestamp():
-            if planned.get() != time:
-                return CONTINUE
-            planned.clear()
+        is_last = time == window.max_timestamp()
+        if planned.get() != time:
+            return FIRE if is_last else CONTINUE
+        # A window by event time may get rows after the clock has passed its end. The next one plans anew.
+        planned.clear()
+        if not is_last:
             self.schedule(time, window, ctx)
         return FIRE
 

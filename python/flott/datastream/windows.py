@@ -36,6 +36,12 @@ class TimeWindow(Window):
     def max_timestamp(self) -> int:
         return self.end - 1
 
+    def intersects(self, other: TimeWindow) -> bool:
+        return self.start <= other.end and self.end >= other.start
+
+    def cover(self, other: TimeWindow) -> TimeWindow:
+        return TimeWindow(min(self.start, other.start), max(self.end, other.end))
+
     @staticmethod
     def get_window_start_with_offset(timestamp: int, offset: int, window_size: int) -> int:
         return timestamp - (timestamp - offset) % window_size

@@ -381,7 +381,7 @@ class RunningChain:
         task, on_timer = self.task, self.ports.on_timer
         for kind, time, namespace in task.timers.fire(request):
             self.timer, self.fired = (time, task.store.key), self.fired + 1
-            task.time, task.time_domain = (time, TimeDomain.EVENT_TIME) if kind == EVENT_TIMER else (None, TimeDomain.PROCESSING_TIME)
+            task.time, task.time_domain = time, TimeDomain.EVENT_TIME if kind == EVENT_TIMER else TimeDomain.PROCESSING_TIME
             if namespace[:1] == EXPIRY:
                 expire(task.timers, namespace)
             elif namespace == SORTED:

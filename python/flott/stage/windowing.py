@@ -69,11 +69,16 @@ class Windows(Operator):
         return [windowing.add_to_plain if is_plain and slides else windowing.add]
 
 
+class SessionStateStore(KeyedStateStore):
+    def _state(self, descriptor: StateDescriptor) -> Any:
+        raise Refusal(f"a session would lose the state '{descriptor.name}' each time it grows; as in PyFlink, use global_state")
+
+
 class WindowContext(Refusing):
     """What assigners, triggers and window functions get."""
 
-    def __init__(self, ports: Ports) -> None:
-        self._task, timers = ports.task, ports.task.timers
+    def __init__(self, ports: Ports, is_merging: bool) -> None:
+        self._task, self._is_merging, timers = ports.task, is_merging, ports.task.timers
         self._window: Any = None
         self._merged: list[bytes] = []
         self.current_processing_time = self.get_current_processing_time = now_ms
@@ -90,7 +95,7 @@ class WindowContext(Refusing):
         return self._window
 
     def window_state(self) -> KeyedStateStore:
-        return KeyedStateStore(self._task, namespace=self._task.timers.namespace)
+        return SessionStateStore(self._task) if self._is_merging else KeyedStateStore(self._task, namespace=self._task.timers.namespace)
 
     def global_state(self) -> KeyedStateStore:
         return KeyedStateStore(self._task)
@@ -121,8 +126,8 @@ def merge(target: Any, source: Any) -> None:
 class Windowing:
     def __init__(self, spec: Windows, ports: Ports) -> None:
         self.spec, self.ports, self.task, self.store, self.timers = spec, ports, ports.task, ports.task.store, ports.task.timers
-        self.context, self.is_event_time = WindowContext(ports), spec.assigner.is_event_time()
         self.is_merging = isinstance(spec.assigner, SessionWindows)
+        self.context, self.is_event_time = WindowContext(ports, self.is_merging), spec.assigner.is_event_time()
         self.kind = EVENT_TIMER if self.is_event_time else PROCESSING_TIMER
         self.checked_types: set[type] = set()
         self.has_dropped = False
@@ -233,7 +238,6 @@ class Windowing:
 
     def on_timer(self, time: int, namespace: bytes) -> None:
         window: Any = window_of(namespace)
-        self.task.time = time
         trigger, home, at = self.spec.trigger, self.context._enter(window), 0
         sessions = self.store.record.get(SESSIONS, [])
         if self.is_merging:
