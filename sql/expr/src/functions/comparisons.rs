@@ -67,6 +67,7 @@ fn parse_operand(args: &mut [Expr], is_parsed: fn(&Type) -> bool) -> Option<()> 
 }
 
 fn comparable(args: &mut [Expr]) -> Option<Type> {
+    narrow_beside_far_time(args);
     parse_operand(args, |ty| is_time_point(ty) || *ty == Type::Boolean)?;
     if let (Some((p1, s1)), Some((p2, s2))) = (digits(&args[0].ty), digits(&args[1].ty))
         && (p1 - s1).max(p2 - s2) + s1.max(s2) > DIGITS_MAX
@@ -85,6 +86,27 @@ fn comparable(args: &mut [Expr]) -> Option<Type> {
         return Some(Type::Boolean);
     }
     unify(args).filter(|ty| !has_map(ty)).map(|_| Type::Boolean)
+}
+
+/// Nanoseconds end in 2262. Beside a constant such as `DATE '9999-12-31'`, microseconds give the same order.
+fn narrow_beside_far_time(args: &mut [Expr]) {
+    for (fine, other) in [(0, 1), (1, 0)] {
+        let coarse = match args[fine].ty {
+            Type::Timestamp(7..) => Type::Timestamp(6),
+            Type::TimestampLtz(7..) => Type::TimestampLtz(6),
+            _ => continue,
+        };
+        let fits = |digits| {
+            args[other].clone().cast(&Type::Timestamp(digits)).is_ok_and(|time| time.value().is_some())
+        };
+        if args[other].value().is_some()
+            && !fits(9)
+            && fits(6)
+            && let Ok(narrowed) = args[fine].clone().cast(&coarse)
+        {
+            args[fine] = narrowed;
+        }
+    }
 }
 
 /// Equal maps may hold their entries in different orders.

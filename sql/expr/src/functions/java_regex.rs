@@ -166,6 +166,15 @@ impl JavaRegex {
     }
 }
 
+/// What a `-` would be at a place in a class.
+#[derive(Clone, Copy, PartialEq)]
+enum Hyphen {
+    Member,
+    Range,
+    /// The end of a range.
+    End,
+}
+
 /// Spells out what differs in Rust, chiefly that Java's classes are ASCII. `end` stands for `$`.
 /// Also tells whether a repeat is possessive, which the linear engine would read as two repeats.
 fn translate(pattern: &str, end: &str) -> (String, bool) {
@@ -174,7 +183,10 @@ fn translate(pattern: &str, end: &str) -> (String, bool) {
     // The flags in force, and those of the enclosing groups.
     let (mut flags, mut outer) = (String::new(), Vec::new());
     let take = |rest: &mut &str| rest.chars().next().inspect(|one| *rest = &rest[one.len_utf8()..]);
+    let mut hyphen = Hyphen::Member;
     while let Some(one) = take(&mut rest) {
+        let before = hyphen;
+        hyphen = if before == Hyphen::End { Hyphen::Member } else { Hyphen::Range };
         match one {
             '\\' => match take(&mut rest) {
                 Some('Q') => {
@@ -186,6 +198,7 @@ fn translate(pattern: &str, end: &str) -> (String, bool) {
                 Some(letter) if letter.is_ascii_alphanumeric() => {
                     match class_of(letter, &mut rest, flags.contains('U')) {
                         Some(class) => {
+                            hyphen = Hyphen::Member;
                             out += &format!("[{}{class}]", if letter.is_uppercase() { "^" } else { "" })
                         }
                         None => out.extend(['\\', letter]),
@@ -197,13 +210,32 @@ fn translate(pattern: &str, end: &str) -> (String, bool) {
             '[' => {
                 classes += 1;
                 // A bracket at the start is a member, and `[:` is no named class.
-                let head = ["^]", "]"].into_iter().find(|head| rest.starts_with(head)).unwrap_or("");
+                let head = ["^]", "]", "^"].into_iter().find(|head| rest.starts_with(head)).unwrap_or("");
+                hyphen = if head.ends_with(']') { Hyphen::Range } else { Hyphen::Member };
                 out.extend(["[", head, if rest.starts_with(':') { r"\x3a" } else { "" }]);
                 rest = &rest[head.len()..];
             }
             '~' => out += r"\x7e",
+            '-' if classes > 0 && before == Hyphen::Range && !rest.starts_with(['[', ']']) => {
+                hyphen = Hyphen::End;
+                out.push(one);
+            }
+            // Java ignores an intersection that lacks an operand.
+            '&' if classes > 0
+                && (rest.starts_with("&]")
+                    || rest.starts_with('&')
+                        && !rest.starts_with("&^")
+                        && (out.ends_with('[') || out.ends_with("[^"))) =>
+            {
+                (rest, hyphen) = (&rest[1..], Hyphen::Member);
+            }
+            // In Rust two of them subtract a class.
+            '-' if classes > 0 && (out.ends_with('-') || rest.starts_with('-')) => out += r"\x2d",
             _ if classes > 0 => {
                 classes -= i32::from(one == ']');
+                if one == ']' || one == '&' && out.ends_with('&') {
+                    hyphen = Hyphen::Member;
+                }
                 out.push(one);
             }
             '(' => {

@@ -121,3 +121,18 @@ fn sinks_take_some_types_without_a_cast() {
         assert!(!forth || Expr::column(0, from).cast(&to).is_ok());
     }
 }
+
+#[test]
+fn nanoseconds_compare_with_a_constant_beyond_their_range() {
+    let table = Table::of_texts(vec!["2262-04-11 23:00:00.000000001"]);
+    for ty in ["TIMESTAMP(9)", "TIMESTAMP_LTZ(9)"] {
+        for (test, holds) in [
+            ("< TIMESTAMP '9999-12-31 23:59:59'", "TRUE"),
+            ("= '9999-12-31 00:00:00'", "FALSE"),
+            ("BETWEEN DATE '0001-01-01' AND DATE '9999-12-31'", "TRUE"),
+            ("> TIMESTAMP '2262-04-11 23:00:00'", "TRUE"),
+        ] {
+            assert_eq!(table.values(&format!("CAST(s AS {ty}) {test}")), [holds], "{ty} {test}");
+        }
+    }
+}

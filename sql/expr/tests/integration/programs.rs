@@ -107,3 +107,18 @@ fn nexmarks_function_counts_bytes() {
         ["3", "0", "0"]
     );
 }
+
+/// The answers are those of Java.
+#[test]
+fn two_hyphens_or_an_incomplete_intersection_remove_nothing_from_a_class() {
+    let table = Table::of_texts(vec!["+49 30-12,5*"]);
+    for (class, rest) in [
+        (r"[^\d.,--]", "4930-12,5"),
+        ("[^0-9+--]", "+4930-12,5"),
+        ("[+--]", "49 30125*"),
+        (r"[\w--]", "+ ,*"),
+        ("[&&+*&&]", "49 30-12,5"),
+    ] {
+        assert_eq!(table.values(&format!("REGEXP_REPLACE(s, '{class}', '')")), [rest], "{class}");
+    }
+}
