@@ -38,6 +38,12 @@ AS_OF = f"SELECT a.k, b.n FROM {PAIRS} WHERE b.ts = (SELECT MAX(ts) FROM t1 c WH
 OWN_TOTAL = "SELECT a.n, total FROM t0 a JOIN (SELECT k, {} AS total FROM t0 GROUP BY k) b ON a.k = b.k"
 OF_DAYS = """SELECT k, (SELECT n FROM t1 b WHERE a.k = b.k AND CAST(b.ts AS DATE) <= a.ts ORDER BY b.ts DESC LIMIT 1) AS n
     FROM t0 a"""
+WATCHED = "SELECT a.n, b.k FROM t0 a LEFT JOIN t1 b ON 'paid for ' || a.s || ', thanks' LIKE '%' || b.s || ',%'"
+
+
+def balance(rows: str) -> str:
+    return f"SELECT k, (SELECT SUM(n) FROM t0 b WHERE b.k = a.k AND ({rows})) AS total FROM t0 a"
+
 
 # Each has a title, one of `cliffs.WAYS`, and its query.
 QUERIES = [
@@ -244,6 +250,12 @@ QUERIES = [
         "hot",
         "SELECT n FROM t0 WHERE (k, s) NOT IN (SELECT NULLIF(k, 2), CASE WHEN k <> 2 THEN s END FROM t1)",
     ),
+    ("ledger: a running balance with a tie-breaker", "hot", balance("b.ts < a.ts OR b.ts = a.ts AND b.n <= a.n")),
+    ("ledger: a sum of the year to date", "hot", balance("b.ts BETWEEN FLOOR(a.ts TO YEAR) AND a.ts")),
+    ("ledger: a sum of the last three months, in batch mode", "batch", balance("b.ts > a.ts - INTERVAL '3' MONTH AND b.ts <= a.ts")),
+    ("words: a left join on `LIKE '%' || word || '%'`", "even", WATCHED),
+    ("words: the same of changes", "changes", WATCHED),
+    ("words: the same in batch mode", "batch", WATCHED),
     (
         "growing: a pattern of three steps whose last never comes",
         "hot",

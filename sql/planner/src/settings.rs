@@ -184,6 +184,8 @@ impl Revision {
     pub(crate) const SORTS_CAST_VALUES: Revision = Revision(21);
     /// `NOT IN` of several columns pairs only the distinct rows that have a NULL.
     pub(crate) const DISTINCT_UNKNOWNS: Revision = Revision(22);
+    /// A running total makes no pairs with a tie-breaker, or over a period of the calendar.
+    pub(crate) const SORTS_PERIODS: Revision = Revision(23);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -193,7 +195,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::DISTINCT_UNKNOWNS
+        Revision::SORTS_PERIODS
     }
 }
 

@@ -58,7 +58,7 @@ fn a_comparison_with_a_changing_scalar_gives_the_batch_result() {
 
 pub const SMALL_BUDGET: Way = Way { batch_rows: 50, ..TINY_BUDGET };
 
-const CONDITIONS: [&str; 57] = [
+const CONDITIONS: [&str; 59] = [
     "a.x BETWEEN b.x AND b.y",
     "b.x > a.x AND b.x < a.y",
     "a.k = b.k AND b.x > a.x + 80",
@@ -116,6 +116,8 @@ const CONDITIONS: [&str; 57] = [
     "a.x BETWEEN b.x AND b.x + 2 OR a.y BETWEEN b.y - 1 AND b.y",
     "a.id < 40 AND (a.x BETWEEN b.x AND b.y OR b.x BETWEEN a.x AND a.y OR a.k = b.y)",
     "a.id < 40 AND a.x BETWEEN SYMMETRIC b.x AND b.y",
+    "a.id < b.id AND ABS(a.x - b.x) / 4 <= 0",
+    "a.id <> b.id AND TIMESTAMPDIFF(SECOND, a.ts, b.ts) / 3.0 BETWEEN -0.666667 AND 0.333333",
 ];
 
 /// The same condition, in which no inequality can be found.

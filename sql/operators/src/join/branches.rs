@@ -1,62 +1,122 @@
-//! Lets one index of ranges serve all branches of an `OR`. The hash of a row's keys is a point within the range of its branch.
+//! Lets one index of ranges serve all branches of an `OR`. Each branch has a range of its own. The hash of a row's keys is a
+//! point within that, and so is each suffix of a text.
 
 use std::hash::BuildHasher;
 
 use arrow_array::cast::AsArray;
+use arrow_array::{Array, StringViewArray};
 use arrow_buffer::{BooleanBuffer, OffsetBuffer};
 use hashbrown::DefaultHashBuilder;
 
 use flott_dataflow::columnar::ChangeBatch;
 
-use super::pairs::{Branch, Condition};
+use super::pairs::{Branch, Condition, Containment};
+use super::texts::{POINT_BITS, TextTest, is_inner, range_of, visit_suffixes};
 use crate::row::Encoder;
+
+enum Values {
+    Keys(Encoder, Option<(OffsetBuffer<i32>, Encoder)>),
+    Texts(StringViewArray),
+    Parts(StringViewArray, TextTest),
+}
 
 struct Encoded {
     passes: BooleanBuffer,
-    keys: Encoder,
-    elements: Option<(OffsetBuffer<i32>, Encoder)>,
+    values: Values,
 }
 
 impl Encoded {
-    fn of(Branch { passes, keys, array }: Branch) -> Option<Self> {
-        let elements = match &array {
-            Some(array) => Some(array.as_list_opt::<i32>()?),
-            None => None,
+    fn of(Branch { passes, keys, containment }: Branch) -> Option<Self> {
+        let values = match containment {
+            None => Values::Keys(Encoder::of_keys(&keys), None),
+            Some(Containment::Array(array)) => {
+                let list = array.as_list_opt::<i32>()?;
+                let elements = (list.offsets().clone(), Encoder::of_keys([list.values()]));
+                Values::Keys(Encoder::of_keys(&keys), Some(elements))
+            }
+            Some(Containment::Text(texts)) => Values::Texts(texts.as_string_view_opt()?.clone()),
+            Some(Containment::Part(parts, test)) => Values::Parts(parts.as_string_view_opt()?.clone(), test),
         };
-        let elements = elements.map(|list| (list.offsets().clone(), Encoder::of_keys([list.values()])));
-        Some(Encoded { passes, keys: Encoder::of_keys(&keys), elements })
+        Some(Encoded { passes, values })
+    }
+
+    /// The row's text or part, if it can meet a partner.
+    fn text<'a>(&self, texts: &'a StringViewArray, row: usize) -> Option<&'a str> {
+        (self.passes.value(row) && texts.is_valid(row)).then(|| texts.value(row))
     }
 }
 
-/// Visits the rows in order, with the lowest and the highest of each point at which they can meet a partner. Those are the same,
-/// unless a branch cannot be computed.
-pub fn visit_points(
-    condition: &dyn Condition,
-    (side, rows): (usize, &ChangeBatch),
-    hasher: &DefaultHashBuilder,
-    mut visit: impl FnMut(usize, [i128; 2]),
-) {
-    let encoded = |number| Encoded::of(condition.branch(number, side, rows)?);
-    let (branches, mut key) = (Vec::from_iter((0..condition.branch_count()).map(encoded)), Vec::new());
-    for row in 0..rows.len() {
-        for (number, branch) in branches.iter().enumerate() {
-            let point = |hash: u64| (number as i128) << u64::BITS | i128::from(hash);
-            let Some(Encoded { passes, keys, elements }) = branch else {
-                visit(row, [0, u64::MAX].map(point));
-                continue;
-            };
-            if !passes.value(row) {
-                continue;
+/// Where the rows of a batch can meet their partners.
+pub struct Points {
+    /// `None` for a branch that cannot be computed.
+    branches: Vec<Option<Encoded>>,
+    hasher: DefaultHashBuilder,
+    key: Vec<u8>,
+}
+
+impl Points {
+    pub fn new(
+        condition: &dyn Condition,
+        side: usize,
+        rows: &ChangeBatch,
+        hasher: &DefaultHashBuilder,
+    ) -> Self {
+        let encoded = |number| Encoded::of(condition.branch(number, side, rows)?);
+        Points {
+            branches: (0..condition.branch_count()).map(encoded).collect(),
+            hasher: hasher.clone(),
+            key: Vec::new(),
+        }
+    }
+
+    /// Whether a row seeks a part that need not start its text. Only then do the inner suffixes of texts matter.
+    pub fn seeks_inside(&self, row: usize) -> bool {
+        self.branches.iter().flatten().any(|branch| match &branch.values {
+            Values::Parts(parts, test) => {
+                branch.text(parts, row).is_some_and(|part| is_inner(range_of(*test, part)))
             }
-            let before = keys.row(row, &mut key).len();
-            let Some((offsets, elements)) = elements else {
-                visit(row, [point(hasher.hash_one(&key)); 2]);
+            _ => false,
+        })
+    }
+
+    /// The most inner suffixes that the texts of a row can have.
+    pub fn text_bytes(&self, row: usize) -> usize {
+        let bytes = |branch: &Encoded| match &branch.values {
+            Values::Texts(texts) => branch.text(texts, row).map_or(0, str::len),
+            _ => 0,
+        };
+        self.branches.iter().flatten().map(bytes).sum()
+    }
+
+    /// Visits the lowest and the highest point of each range of a row.
+    pub fn visit(&mut self, row: usize, with_suffixes: bool, mut visit: impl FnMut([i128; 2])) {
+        let Points { branches, hasher, key } = self;
+        for (number, branch) in branches.iter().enumerate() {
+            let mut visit =
+                |range: [i128; 2]| visit(range.map(|point| (number as i128) << POINT_BITS | point));
+            let Some(branch) = branch else {
+                visit([0, (1 << POINT_BITS) - 1]);
                 continue;
             };
-            for element in offsets[row] as usize..offsets[row + 1] as usize {
-                key.truncate(before);
-                elements.put(element, &mut key);
-                visit(row, [point(hasher.hash_one(&key)); 2]);
+            match &branch.values {
+                _ if !branch.passes.value(row) => {}
+                Values::Keys(keys, None) => visit([hasher.hash_one(keys.row(row, key)).into(); 2]),
+                Values::Keys(keys, Some((offsets, elements))) => {
+                    let before = keys.row(row, key).len();
+                    for element in offsets[row] as usize..offsets[row + 1] as usize {
+                        key.truncate(before);
+                        elements.put(element, key);
+                        visit([hasher.hash_one(&key[..]).into(); 2]);
+                    }
+                }
+                Values::Texts(texts) => {
+                    if let Some(text) = branch.text(texts, row) {
+                        visit_suffixes(text, with_suffixes, |point| visit([point; 2]));
+                    }
+                }
+                Values::Parts(parts, test) => {
+                    branch.text(parts, row).map(|part| range_of(*test, part)).into_iter().for_each(visit)
+                }
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Joins. Input 0 is the left side; the output has all left columns, then all right ones.
 
 mod bounds;
-mod branches;
+pub(crate) mod branches;
 mod changes;
 mod clocked;
 mod deferred;
@@ -25,6 +25,7 @@ mod streaming;
 mod temporal;
 #[cfg(test)]
 mod tests;
+mod texts;
 mod view;
 mod window;
 
@@ -36,8 +37,9 @@ pub use interval::Expiry;
 pub use lookup::{Load, LookupJoin};
 pub use meeting::Semi;
 pub use multi::MultiJoin;
-pub use pairs::{Branch, Condition, Shape};
+pub use pairs::{Branch, Condition, Containment, Shape};
 pub use prefilter::{Closing, Prefilter, Prefiltering};
 pub use spec::StreamingJoin;
 pub use temporal::TemporalJoin;
+pub use texts::TextTest;
 pub use window::WindowJoin;

@@ -11,6 +11,7 @@ use flott_schema::Result;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
+use super::texts::TextTest;
 use crate::batch::join::ordered::{Limits, Ordered};
 use crate::row::{BATCH_ROWS, Output, arrow_error, is_added};
 
@@ -36,8 +37,16 @@ pub fn has_null(column: &ArrayRef, null_keys: Option<NullBuffer>) -> bool {
 pub struct Branch {
     pub passes: BooleanBuffer,
     pub keys: Vec<ArrayRef>,
+    pub containment: Option<Containment>,
+}
+
+/// A side's operand in a test that one value contains another.
+pub enum Containment {
     /// Any of its elements may be the last key.
-    pub array: Option<ArrayRef>,
+    Array(ArrayRef),
+    /// These two take the place of the keys.
+    Text(ArrayRef),
+    Part(ArrayRef, TextTest),
 }
 
 /// The part of a join condition that is not a key.
@@ -57,6 +66,11 @@ pub trait Condition: std::fmt::Debug + Send + Sync {
 
     /// For rows of one side. `None` if it cannot be computed for all of them.
     fn branch(&self, _number: usize, _side: usize, _rows: &ChangeBatch) -> Option<Branch> {
+        None
+    }
+
+    /// The side whose values a branch seeks within texts. An index of those is far smaller than one of the texts.
+    fn part_side(&self) -> Option<usize> {
         None
     }
 

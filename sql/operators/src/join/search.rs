@@ -17,7 +17,7 @@ use flott_dataflow::memory::Lease;
 use flott_schema::Result;
 
 use super::bounds::{Bounds, Disk, Entry, Target, WHOLE};
-use super::branches::visit_points;
+use super::branches::Points;
 use super::changes::Change;
 use super::meeting::Run;
 use super::pairs::Condition;
@@ -30,6 +30,8 @@ use crate::lists::{Cursor, entries};
 pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 /// Building an index costs about as much as comparing so many changes with all rows.
 const SCANS_MAX: usize = if cfg!(test) { 4 } else { 16 };
+/// The same for an index with an entry for each character of its texts.
+const TEXT_SCANS_MAX: usize = if cfg!(test) { 8 } else { 512 };
 /// A step finds about so many pairs of a change and a target.
 const VISITS_MAX: usize = if cfg!(test) { 8 } else { 1 << 18 };
 /// A row that needs one match gets so many partners first, and so many times more in each further step.
@@ -56,6 +58,12 @@ enum List {
 struct Index {
     /// How often the rows were compared with a change, before they were indexed.
     scans: usize,
+    /// How many changes have sought a part inside of its texts, while it lacked their suffixes.
+    text_scans: usize,
+    /// Whether it has the inner suffixes of its texts.
+    has_suffixes: bool,
+    /// Whether a stored row needs those of the other side.
+    seeks_inside: bool,
     is_used: bool,
     bounds: Bounds,
     /// The numbers of pages, or the starts of spans. It is empty until the index is built.
@@ -112,20 +120,35 @@ pub struct Visits {
 /// What the rows of a batch search for.
 #[derive(Default)]
 pub struct RowLimits {
+    /// For each row; empty until they are computed. With `points`, it only tells which rows are closed.
     all: Vec<Limits>,
-    /// Where each row's begin, and where the last end. It is empty until they are computed.
-    starts: Vec<usize>,
+    points: Option<Points>,
 }
 
 impl RowLimits {
-    fn of(&self, row: u32) -> &[Limits] {
-        &self.all[self.starts[row as usize]..self.starts[row as usize + 1]]
+    /// Returns `false` if the row has more limits than the index has rows.
+    fn add(&mut self, row: u32, index: &Index, to: &mut Vec<Limits>) -> bool {
+        match (&mut self.points, self.all[row as usize]) {
+            (Some(points), Some(_)) if index.seeks_inside && points.text_bytes(row as usize) > index.rows => {
+                return false;
+            }
+            (Some(points), Some(_)) => {
+                points.visit(row as usize, index.seeks_inside, |[low, high]| to.push(Some([high, low])))
+            }
+            (_, limits) => to.push(limits),
+        }
+        true
+    }
+
+    fn seek_inside(&self, changes: &[Change]) -> bool {
+        let mut rows = changes.iter().flat_map(|change| change.rows());
+        self.points.as_ref().is_some_and(|points| rows.any(|row| points.seeks_inside(row as usize)))
     }
 
     /// For a row that needs no more partners.
     pub fn close(&mut self, row: u32) {
-        if let Some(&[start, end]) = self.starts.get(row as usize..row as usize + 2) {
-            self.all[start..end].fill(None);
+        if let Some(limits) = self.all.get_mut(row as usize) {
+            *limits = None;
         }
     }
 }
@@ -213,17 +236,23 @@ impl Search {
         let known = self.indexes.remove(&name).inspect(|index| self.bytes -= index.bytes());
         let mut index = known.unwrap_or_default();
         if index.rows / 2 > rows {
-            index = Index { scans: SCANS_MAX, ..Index::default() };
+            index = Index { scans: SCANS_MAX, has_suffixes: index.has_suffixes, ..Index::default() };
         }
         // Decoding the rows costs as much as two comparisons.
         (index.scans, index.is_used) = (SCANS_MAX.min(index.scans + changes.len() + 2), true);
         let mut visits = None;
-        if index.scans == SCANS_MAX {
+        if index.scans == SCANS_MAX && limits.all.is_empty() {
+            *limits = self.limits(batch);
+        }
+        let mut lacks_suffixes = !index.has_suffixes && limits.seek_inside(changes);
+        index.text_scans += if lacks_suffixes { changes.len() + 2 } else { 0 };
+        if lacks_suffixes && index.text_scans >= TEXT_SCANS_MAX {
+            index = Index { scans: SCANS_MAX, has_suffixes: true, is_used: true, ..Index::default() };
+            lacks_suffixes = false;
+        }
+        if index.scans == SCANS_MAX && !lacks_suffixes {
             index.bounds.add(returned);
             self.update(&mut index, stored, (key, list))?;
-            if limits.starts.is_empty() {
-                *limits = self.limits(batch);
-            }
             visits = Some(find(&mut index, list, (changes, wanted), limits)?);
         }
         self.bytes += index.bytes();
@@ -236,15 +265,10 @@ impl Search {
         let side = 1 - self.side;
         if !self.has_branches() {
             let all = limits_of(&self.condition.operands_for(self.side, side, batch), batch.len());
-            return RowLimits { all, starts: Vec::from_iter(0..=batch.len()) };
+            return RowLimits { all, points: None };
         }
-        let RowLimits { mut all, mut starts } = RowLimits::default();
-        visit_points(&*self.condition, (side, batch), &self.hasher, |row, [low, high]| {
-            starts.resize(row + 1, all.len());
-            all.push(Some([high, low]));
-        });
-        starts.resize(batch.len() + 1, all.len());
-        RowLimits { all, starts }
+        let points = Some(Points::new(&*self.condition, side, batch, &self.hasher));
+        RowLimits { all: vec![Some([0; 2]); batch.len()], points }
     }
 
     /// The entries of a list that still name a row without a match.
@@ -339,11 +363,7 @@ impl Search {
             chain = chain.and(next.and_then(Place::page));
             if self.decoded.is_full() || chain.is_none() && index.written.is_empty() {
                 index.rows += targets.len();
-                self.take_entries(stored, std::mem::take(&mut targets), &mut entries)?;
-                let (new, known) = (ROW_BYTES * entries.len(), self.bytes + index.bytes());
-                if new > BYTES_MIN / 2 && known + new > self.allowance(known + new) {
-                    index.bounds.spill(std::mem::take(&mut entries), &self.disk)?;
-                }
+                self.take_entries(stored, (index, std::mem::take(&mut targets)), &mut entries)?;
             }
         }
         index.bounds.add(entries);
@@ -351,20 +371,39 @@ impl Search {
     }
 
     /// Makes entries of the decoded rows, each of which has a target.
-    fn take_entries(&mut self, stored: &mut Side, targets: Vec<Target>, to: &mut Vec<Entry>) -> Result<()> {
+    fn take_entries(
+        &mut self,
+        stored: &mut Side,
+        (index, targets): (&mut Index, Vec<Target>),
+        to: &mut Vec<Entry>,
+    ) -> Result<()> {
         let rows = self.decoded.finish()?;
         self.decoded.store_matches(stored, &rows.matches)?;
         let rows = ChangeBatch::new(targets.len(), rows.columns)?;
         if self.has_branches() {
-            visit_points(&*self.condition, (self.side, &rows), &self.hasher, |row, point| {
-                to.push((point, targets[row]))
-            });
-            return Ok(());
+            let mut points = Points::new(&*self.condition, self.side, &rows, &self.hasher);
+            for (row, target) in targets.into_iter().enumerate() {
+                index.seeks_inside |= points.seeks_inside(row);
+                points.visit(row, index.has_suffixes, |range| to.push((range, target)));
+                if row % 64 == 63 {
+                    self.spill_excess(index, to)?;
+                }
+            }
+            return self.spill_excess(index, to);
         }
         let bounds = bounds_of(&self.condition.operands_for(self.side, self.side, &rows));
         for entry in targets.into_iter().enumerate().filter_map(|(row, target)| Some((bounds(row)?, target)))
         {
             to.extend(Some(entry).filter(|entry| to.last() != Some(entry)));
+        }
+        self.spill_excess(index, to)
+    }
+
+    /// Moves an index and its new entries to disk, if the lease has no room for those.
+    fn spill_excess(&mut self, index: &mut Index, entries: &mut Vec<Entry>) -> Result<()> {
+        let (new, known) = (ROW_BYTES * entries.len(), self.bytes + index.bytes());
+        if new > BYTES_MIN / 2 && known + new > self.allowance(known + new) {
+            index.bounds.spill(std::mem::take(entries), &self.disk)?;
         }
         Ok(())
     }
@@ -394,7 +433,7 @@ fn find(
     index: &mut Index,
     list: Place,
     (changes, wanted): (&[Change], Wanted),
-    limits: &RowLimits,
+    limits: &mut RowLimits,
 ) -> Result<Visits> {
     let (mut pairs, mut found, mut done) = (Vec::<(Target, u32)>::new(), Vec::new(), 0);
     let (mut taken, mut cut, mut counts) = (Vec::new(), Vec::new(), HashMap::<Target, usize>::new());
@@ -402,9 +441,11 @@ fn find(
         if let Wanted::Few(enough) | Wanted::FewOfStored(enough) = wanted { enough } else { usize::MAX };
     // With more entries than this, comparing all rows is cheaper.
     let most = index.blocks.len().max(index.rows / 8);
+    let mut own = Vec::new();
     while pairs.len() < VISITS_MAX && done < changes.len() {
-        let mut has_more = false;
-        for limits in changes[done].rows().flat_map(|row| limits.of(row)).copied() {
+        let (mut has_more, is_narrowed) =
+            (false, changes[done].rows().all(|row| limits.add(row, index, &mut own)));
+        for limits in own.drain(..).filter(|_| is_narrowed) {
             if let Wanted::FewOfStored(_) = wanted {
                 index.bounds.take(limits, &mut taken, |target| {
                     found.push(target);
@@ -417,7 +458,7 @@ fn find(
         }
         if has_more && found.len() < most {
             cut.push(changes[done]);
-        } else if has_more {
+        } else if has_more || !is_narrowed {
             found.clear();
             found.extend(index.blocks.iter().map(|block| [*block, WHOLE]));
         }

@@ -91,7 +91,7 @@ impl Condition for Either {
         let keys = values.iter().map(|value| [value % 100, value / 100, 0][number]);
         let keys = Vec::from_iter((number < 2).then(|| Arc::new(Int64Array::from_iter_values(keys)) as _));
         let fails = number == 0 && self.1.is_some_and(|bad| values.contains(&bad));
-        (!fails).then(|| Branch { passes: values.iter().map(passes).collect(), keys, array: None })
+        (!fails).then(|| Branch { passes: values.iter().map(passes).collect(), keys, containment: None })
     }
 }
 

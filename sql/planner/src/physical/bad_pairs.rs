@@ -94,6 +94,10 @@ impl Condition for Blaming {
         self.strict.branch_count()
     }
 
+    fn part_side(&self) -> Option<usize> {
+        self.strict.part_side()
+    }
+
     fn branch(&self, number: usize, side: usize, rows: &ChangeBatch) -> Option<Branch> {
         self.strict.branch(number, side, rows)
     }

@@ -174,6 +174,11 @@ impl Bound {
         matches!(self.adjustment, Adjustment::Open(_))
     }
 
+    /// Whether it is from the start of a pattern, which may be empty.
+    pub fn is_of_pattern(&self) -> bool {
+        matches!(self.adjustment, Adjustment::Prefix { is_pattern: true, .. })
+    }
+
     /// `None` if it fails for a row. The pairs then decide whether the query does.
     pub fn operand(&self, side: usize, rows: &ChangeBatch) -> Option<ArrayRef> {
         let mut values = self.adjusted(side, rows)?;

@@ -1,5 +1,5 @@
-//! Finds the branches of the `OR`s by which a join of streams searches, if no rule has split it. `ARRAY_CONTAINS` is such a
-//! branch, also by itself.
+//! Finds the branches of the `OR`s by which a join searches, if no rule has split it. `ARRAY_CONTAINS` is such a branch, also by
+//! itself, and so is a test that a text contains another.
 //!
 //! The condition still tests each pair that is found, so a branch may leave out some of its conjuncts.
 
@@ -9,11 +9,13 @@ use arrow_array::cast::AsArray;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
 use flott_schema::Result;
-use flott_table::join::Branch;
+use flott_table::join::{Branch, Containment, TextTest};
 use flott_types::{Type, ZoneId};
 
 use super::bounds::opposed;
-use crate::exprs::{ExprExt, all_of, conjuncts, is_exact, is_safe, predicate};
+use crate::exprs::{
+    ExprExt, all_of, conjuncts, is_constant, is_exact, is_safe, predicate, widens, without_casts,
+};
 use crate::logical::{alternatives, of_one_side};
 
 /// A stored row has an entry for each branch that it passes.
@@ -26,6 +28,8 @@ struct Demands {
     keys: [Vec<Expr>; 2],
     /// The side that has an array, and for each side that array or the value that it must contain.
     contained: Option<(usize, [Expr; 2])>,
+    /// The same for a text. It serves only without keys.
+    sought: Option<(usize, [Expr; 2], TextTest)>,
 }
 
 impl Demands {
@@ -43,21 +47,26 @@ impl Demands {
                         .extend((name == "=").then(|| predicate("IS NOT NULL", vec![key.clone()])));
                     self.keys[side].push(key);
                 }
-            } else if self.contained.is_none() {
-                self.contained = contained(&one, left_width);
+            } else {
+                self.contained = self.contained.or_else(|| contained(&one, left_width));
+                self.sought = self.sought.or_else(|| sought(&one, left_width));
             }
         }
         self
     }
 
     fn has_key(&self) -> bool {
-        !self.keys[0].is_empty() || self.contained.is_some()
+        !self.keys[0].is_empty() || self.contained.is_some() || self.sought.is_some()
     }
 
     fn compiled(&self, zone: ZoneId) -> Result<BranchPrograms> {
+        let last = match (&self.contained, self.sought.as_ref().filter(|_| self.keys[0].is_empty())) {
+            (Some((side, both)), _) => Some((*side, both, None)),
+            (None, sought) => sought.map(|(side, both, test)| (*side, both, Some(*test))),
+        };
         let program = |side: usize| {
             let passes = all_of(&self.tests[side]).unwrap_or_else(|| Expr::boolean(true));
-            let last = self.contained.iter().map(|(_, both)| both[side].clone());
+            let last = last.iter().map(|(_, both, _)| both[side].clone());
             Program::new(
                 None,
                 &Vec::from_iter([passes].into_iter().chain(self.keys[side].clone()).chain(last)),
@@ -66,7 +75,7 @@ impl Demands {
         };
         Ok(BranchPrograms {
             sides: [program(0)?, program(1)?],
-            array_side: self.contained.as_ref().map(|one| one.0),
+            container: last.map(|(side, _, test)| (side, test)),
         })
     }
 }
@@ -78,14 +87,60 @@ fn contained(condition: &Expr, left_width: usize) -> Option<(usize, [Expr; 2])> 
     opposed(value, array, left_width).filter(|_| fits).map(|(both, side)| (side, both))
 }
 
+/// The side of the text in a test such as `a.body LIKE '%' || b.word || '%'`, and both operands.
+fn sought(condition: &Expr, left_width: usize) -> Option<(usize, [Expr; 2], TextTest)> {
+    /// Inequalities find the partners of `b.code || '%'`.
+    fn starts_with_column(pattern: &Expr) -> bool {
+        matches!(pattern.as_call(), Some(("||" | "CONCAT", [first, ..]))
+            if starts_with_column(first) || !is_constant(first) && !matches!(first.as_call(), Some(("||" | "CONCAT", _))))
+    }
+    let (text, part, test) = match condition.as_call()? {
+        ("LIKE", [text, pattern]) if !starts_with_column(pattern) => (text, pattern, TextTest::Like),
+        ("ENDSWITH", [text, part]) => (text, part, TextTest::EndsWith),
+        ("=", [one, other]) => {
+            [(one, other), (other, one)].into_iter().find_map(|(end, part)| match end.as_call()? {
+                ("RIGHT", [text, _]) => Some((text, part, TextTest::EndsWith)),
+                _ => None,
+            })?
+        }
+        (name, [one, other]) => {
+            let (position, least) = match name {
+                "<>" | ">" if other.as_i64() == Some(0) => (one, 1),
+                "<>" | "<" if one.as_i64() == Some(0) => (other, 1),
+                ">" | ">=" => (one, other.as_i64()?),
+                "<" | "<=" => (other, one.as_i64()?),
+                _ => return None,
+            };
+            let ("LOCATE", [part, text, ..]) =
+                without_casts(position, widens).as_call().filter(|_| least > 0)?
+            else {
+                return None;
+            };
+            (text, part, TextTest::Contains)
+        }
+        _ => return None,
+    };
+    let fits = text.ty == Type::String && part.ty == text.ty && condition.is_deterministic();
+    opposed(part, text, left_width).filter(|_| fits).map(|(both, side)| (side, both, test))
+}
+
+/// Whether the condition tests for a part of a text that need not be its start.
+pub fn seeks_text(condition: &Expr, left_width: usize) -> bool {
+    conjuncts(condition).iter().any(|one| sought(one, left_width).is_some())
+}
+
 pub struct BranchPrograms {
     /// Whether a row passes, and then its keys.
     sides: [Program; 2],
-    /// The side whose last key is an array.
-    array_side: Option<usize>,
+    /// The side whose last key is an array, or a text with its test.
+    container: Option<(usize, Option<TextTest>)>,
 }
 
 impl BranchPrograms {
+    pub fn part_side(&self) -> Option<usize> {
+        self.container.and_then(|(side, test)| test.map(|_| 1 - side))
+    }
+
     /// `None` if it fails for a row. The pairs then decide whether the query does.
     pub fn run(&self, side: usize, rows: &ChangeBatch) -> Option<Branch> {
         // No branch reads the clock.
@@ -95,7 +150,13 @@ impl BranchPrograms {
         let passes =
             passes.nulls().map_or_else(|| passes.values().clone(), |nulls| passes.values() & nulls.inner());
         let mut keys = keys.to_vec();
-        Some(Branch { passes, array: keys.pop_if(|_| self.array_side == Some(side)), keys })
+        let containment = match self.container {
+            Some((own, None)) if own == side => keys.pop().map(Containment::Array),
+            Some((own, Some(_))) if own == side => keys.pop().map(Containment::Text),
+            Some((_, Some(test))) => keys.pop().map(|part| Containment::Part(part, test)),
+            _ => None,
+        };
+        Some(Branch { passes, keys, containment })
     }
 }
 
@@ -104,9 +165,11 @@ fn demands(condition: &Expr, left_width: usize, needs_keys: bool) -> Option<Vec<
     let narrows =
         |one: &Demands| one.has_key() || !needs_keys && one.tests.iter().any(|tests| !tests.is_empty());
     let mut all = vec![Demands::default()];
-    let choices_of = |one: &Expr| {
-        contained(one, left_width).map_or_else(|| alternatives(one, left_width), |_| Some(vec![one.clone()]))
-    };
+    let choices_of =
+        |one: &Expr| match contained(one, left_width).is_some() || sought(one, left_width).is_some() {
+            true => Some(vec![one.clone()]),
+            false => alternatives(one, left_width),
+        };
     for choices in conjuncts(condition).iter().filter_map(choices_of) {
         let combined = |known: &Demands| {
             Vec::from_iter(choices.iter().map(|choice| known.clone().and(choice, left_width)))
@@ -164,6 +227,10 @@ mod tests {
             ("a1 BETWEEN SYMMETRIC b1 AND b2", true, 0),
             ("(a1 = b1 OR a2 = b2) AND a3 / b3 BETWEEN 2 AND 3", false, 2),
             ("a1 * b1 > 9", false, 0),
+            ("'x' || a1 LIKE '%' || b1 || '%'", true, 1),
+            ("'x' || a1 LIKE CAST(b1 AS STRING) || '%'", true, 0),
+            ("ENDSWITH('x' || a1, 'y' || b1) OR POSITION('y' || b2 IN 'x' || a2) > 0", false, 2),
+            ("POSITION('y' || b2 IN 'x' || a2) >= 0", false, 0),
         ] {
             let mut rel = stream(&format!("SELECT * FROM a FULL JOIN b ON {on}"));
             while rel.inputs.len() == 1 {

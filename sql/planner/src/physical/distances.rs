@@ -3,7 +3,7 @@
 use flott_expr::Expr;
 use flott_types::Type;
 
-use crate::exprs::{ExprExt, fixed_unit_ms, inequalities, scale_of, widens, without_casts};
+use crate::exprs::{ExprExt, fixed_unit_ms, inequalities, is_exact, scale_of, widens, without_casts};
 
 /// The square of a smaller double may be zero.
 const ROOT_MIN: f64 = 1e-150;
@@ -12,16 +12,20 @@ const ROOT_MIN: f64 = 1e-150;
 #[derive(Clone, Copy)]
 pub struct Slack {
     sign: f64,
+    /// What the limited value is divided by, and how much that division may round away.
+    divisor: f64,
+    rounding: f64,
     power: f64,
     scale: f64,
     offset: f64,
 }
 
 impl Slack {
-    const LIMIT: Slack = Slack { sign: 1.0, power: 1.0, scale: 1.0, offset: 0.0 };
+    const LIMIT: Slack =
+        Slack { sign: 1.0, divisor: 1.0, rounding: 0.0, power: 1.0, scale: 1.0, offset: 0.0 };
 
     pub fn of(self, limit: f64) -> f64 {
-        let limit = self.sign * limit;
+        let limit = (self.sign * limit + self.rounding) * self.divisor;
         (if self.power == 1.0 { limit } else { limit.max(0.0).powf(self.power) }) * self.scale + self.offset
     }
 }
@@ -102,14 +106,34 @@ fn magnitudes(value: &Expr, slack: Slack, number: &dyn Fn(&Expr) -> Option<f64>)
     }
 }
 
+/// A limit on `seconds / 60` is one on `seconds`.
+fn undivided<'a>(value: &'a Expr, slack: Slack, number: &dyn Fn(&Expr) -> Option<f64>) -> (&'a Expr, Slack) {
+    let quotient = before_casts(value);
+    match quotient.as_call() {
+        Some(("/", [dividend, by]))
+            if let Some(divisor) = number(by).filter(|by| (1e-9..1e18).contains(by)) =>
+        {
+            let rounding = if is_exact(&quotient.ty) {
+                0.1_f64.powi(scale_of(&quotient.ty).into())
+            } else {
+                f32::MIN_POSITIVE.into()
+            };
+            (dividend, Slack { divisor, rounding, ..slack })
+        }
+        _ => (value, slack),
+    }
+}
+
 /// What a comparison implies, each with the number that is its limit. `number` evaluates a constant.
 pub fn excesses<'a>(condition: &'a Expr, number: &dyn Fn(&Expr) -> Option<f64>) -> Vec<(Excess, &'a Expr)> {
     let mut all = Vec::new();
     for (small, large, _) in inequalities(condition).into_iter().filter(|(small, ..)| small.ty.is_numeric()) {
-        let below = magnitudes(small, Slack::LIMIT, number)
-            .unwrap_or_else(|| Vec::from_iter(difference(small, Slack::LIMIT)));
+        let (value, slack) = undivided(small, Slack::LIMIT, number);
+        let below =
+            magnitudes(value, slack, number).unwrap_or_else(|| Vec::from_iter(difference(value, slack)));
         all.extend(below.into_iter().map(|one| (one, large)));
-        all.extend(difference(large, Slack { sign: -1.0, ..Slack::LIMIT }).map(|one| (swapped(one), small)));
+        let (value, slack) = undivided(large, Slack { sign: -1.0, ..Slack::LIMIT }, number);
+        all.extend(difference(value, slack).map(|one| (swapped(one), small)));
     }
     all
 }

@@ -1,7 +1,7 @@
 //! Operators that only evaluate expressions.
 
 use super::bounds::{Bound, bounds};
-use super::branches::{BranchPrograms, branches};
+use super::branches::{BranchPrograms, branches, seeks_text};
 use arrow_array::Array;
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
@@ -181,9 +181,12 @@ impl JoinCondition {
     /// Lets a join search by the condition's inequalities, or by its `OR`s.
     pub fn with_bounds(self, left_width: usize, sliced: &[usize], zone: ZoneId) -> Result<Self> {
         let bounds = bounds(&self.expr, left_width, sliced, zone)?;
-        // A band narrows the search well, unless both its ends may be NULL. So does one inequality beside a branch without a key.
+        // A band narrows the search well, unless both its ends may be NULL or it is the start of any pattern.
+        // So does one inequality beside a branch without a key.
+        let is_weak = bounds.iter().flatten().all(Bound::is_open)
+            || bounds.iter().flatten().any(Bound::is_of_pattern) && seeks_text(&self.expr, left_width);
         let branches = match bounds.iter().flatten().count() {
-            2 if !bounds.iter().flatten().all(Bound::is_open) => Vec::new(),
+            2 if !is_weak => Vec::new(),
             count => branches(&self.expr, left_width, count > 0, zone)?,
         };
         Ok(JoinCondition { bounds, branches, ..self })
@@ -211,6 +214,10 @@ impl Condition for JoinCondition {
 
     fn branch_count(&self) -> usize {
         self.branches.len()
+    }
+
+    fn part_side(&self) -> Option<usize> {
+        self.branches.iter().find_map(BranchPrograms::part_side)
     }
 
     fn branch(&self, number: usize, side: usize, rows: &ChangeBatch) -> Option<Branch> {

@@ -6,6 +6,7 @@ mod operator;
 pub(crate) mod ordered;
 mod output;
 mod pass;
+mod points;
 mod probe;
 mod spec;
 mod split;

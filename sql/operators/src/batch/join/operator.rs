@@ -60,6 +60,11 @@ impl Joining {
 
     /// The side to build a table of, once that can be told.
     fn build_side(&self, part: &Part) -> Option<usize> {
+        if let Some(side) =
+            self.output.branches().and_then(Condition::part_side).filter(|_| self.output.spec.keys() == 0)
+        {
+            return self.has_ended[side].then_some(side);
+        }
         let side = match self.has_ended {
             [true, true] => return Some(usize::from(part.bytes_to_build(1) <= part.bytes_to_build(0))),
             [false, false] => return None,

@@ -14,7 +14,7 @@ use crate::row::Values;
 /// The tree has 16 children for each node.
 const FANOUT_BITS: usize = 4;
 /// Smaller keys are quicker to test row by row.
-const GROUP_ROWS_MIN: u32 = if cfg!(test) { 2 } else { 32 };
+pub const GROUP_ROWS_MIN: u32 = if cfg!(test) { 2 } else { 32 };
 /// The `high` of a row that is no candidate. No value is as small.
 const NEVER: i128 = i128::MIN;
 
@@ -115,14 +115,17 @@ impl Ordered {
         for [start, end] in ranges {
             rows[*start as usize..*end as usize].sort_by_cached_key(|row| bounds(row)[first]);
         }
-        let mut own = Ordered::of_sorted(rows.iter().map(bounds));
-        if operands.iter().all(Option::is_some) {
-            own.reach = vec![NEVER; rows.len()];
-            for at in ranges.iter().flat_map(|[start, end]| *start as usize + 1..*end as usize) {
-                own.reach[at] = own.reach[at - 1].max(own.high[0][at - 1]);
-            }
+        let own = Ordered::of_sorted(rows.iter().map(bounds));
+        Some(if operands.iter().all(Option::is_some) { own.with_reach(ranges) } else { own })
+    }
+
+    /// Lets most searches among rows that seldom overlap skip the tree.
+    pub fn with_reach(mut self, ranges: &[[u32; 2]]) -> Self {
+        self.reach = vec![NEVER; self.low.len()];
+        for at in ranges.iter().flat_map(|[start, end]| *start as usize + 1..*end as usize) {
+            self.reach[at] = self.reach[at - 1].max(self.high[0][at - 1]);
         }
-        Some(own)
+        self
     }
 
     /// Each range that will be searched is sorted by `low`.

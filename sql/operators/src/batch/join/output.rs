@@ -93,6 +93,11 @@ impl Output {
         both.map(|(condition, rows)| condition.operands_for(build, side, &rows)).unwrap_or_default()
     }
 
+    /// The condition, if it has branches to search by.
+    pub fn branches(&self) -> Option<&dyn Condition> {
+        self.condition.as_deref().filter(|condition| condition.branch_count() > 0)
+    }
+
     /// For which of so many pairs the condition holds, if there is one.
     pub fn test(&self, sides: [Rows<'_>; 2], count: usize) -> Result<Option<BooleanBuffer>> {
         let Some(condition) = self.condition.as_ref().filter(|_| count > 0) else { return Ok(None) };

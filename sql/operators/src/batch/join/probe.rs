@@ -13,13 +13,17 @@ use super::index::{Found, positions};
 use super::ordered::Ordered;
 use super::ordered::{Limits, limits_of};
 use super::output::{Output, Rows, sides};
+use super::points::PointIndex;
 use super::store::ROWS_MAX;
 use super::table::{Groups, Table, pair_bytes};
+use crate::join::branches::Points;
 
 /// The pairs of a step have about so many bytes of strings and nested values at most.
 const PAIRS_BYTES_MAX: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
 /// How many rows ahead the range of a key is prefetched.
 const AHEAD: usize = 16;
+/// A row that needs one partner and has more candidates looks through its whole group, and stops at the first.
+const FIRST_CANDIDATES_MAX: usize = if cfg!(test) { 3 } else { 256 };
 
 pub struct Probe {
     batch: ChangeBatch,
@@ -30,6 +34,9 @@ pub struct Probe {
     searching: Vec<(u32, Range<u32>)>,
     /// Those of each row, if the table is ordered.
     limits: Vec<Limits>,
+    /// If the table has an index of points: those of the batch, and the candidates that the last row has left.
+    points: Option<Points>,
+    candidates: Vec<u32>,
     /// Whether each row has had a partner, if rows of this side are emitted by themselves.
     matched: Vec<bool>,
     /// Whether the batch meets no other table.
@@ -73,8 +80,11 @@ impl Probe {
         let pairs_max = (PAIRS_BYTES_MAX / bytes.max(1)).clamp(1, ROWS_MAX);
         let operands = || output.operands(1 - table.side, (batch.columns(), count), table.side);
         let limits = table.ordered.as_ref().map(|_| limits_of(&operands(), count)).unwrap_or_default();
+        let points = table.points.as_ref().zip(output.branches());
         Ok(Probe {
             limits,
+            points: points.map(|(index, condition)| index.points(condition, 1 - table.side, &batch)),
+            candidates: Vec::new(),
             batch,
             found,
             next: (0, 0),
@@ -101,6 +111,11 @@ impl Probe {
         let pairs = match &mut table.groups {
             Groups::Identity => self.single_pairs(|id| id),
             Groups::Unique(rows) => self.single_pairs(|id| rows[id as usize]),
+            Groups::Many { ranges, rows } if let Some(index) = &mut table.points => match has_pairs {
+                true => self.indexed_pairs(ranges, rows, index, &[]),
+                false if table.side == 0 => self.indexed_pairs(ranges, rows, index, &table.matched),
+                false => self.first_indexed_pairs(ranges, rows, index),
+            },
             Groups::Many { ranges, rows } if let Some(ordered) = &mut table.ordered => match has_pairs {
                 true => self.ordered_pairs(ranges, rows, ordered, &[]),
                 false if table.side == 0 => self.ordered_pairs(ranges, rows, ordered, &table.matched),
@@ -145,7 +160,7 @@ impl Probe {
             output.emit(paired(&self.batch, table, [&own, &other]), own.len(), out)?;
         }
         self.searching.retain(|(row, rest)| !rest.is_empty() && !self.matched[*row as usize]);
-        Ok(self.next.0 < self.found.rows.len() || !self.searching.is_empty())
+        Ok(self.next.0 < self.found.rows.len() || !self.searching.is_empty() || !self.candidates.is_empty())
     }
 
     /// Emits the rows that come out by themselves, once they have met all of the build side.
@@ -238,6 +253,59 @@ impl Probe {
         [own, other]
     }
 
+    /// The same for the rows that its branches allow.
+    fn indexed_pairs(
+        &mut self,
+        ranges: &[[u32; 2]],
+        rows: &[u32],
+        index: &mut PointIndex,
+        settled: &[bool],
+    ) -> Pairs {
+        let [mut own, mut other] = Pairs::default();
+        while own.len() < self.pairs_max {
+            if self.candidates.is_empty() {
+                let Some((points, &row)) = self.points.as_mut().zip(self.found.rows.get(self.next.0)) else {
+                    break;
+                };
+                let key = self.found.ids[self.next.0];
+                let [start, end] = ranges[key as usize];
+                let most = (end - start) as usize;
+                if !index.find((points, row), (key, start..end), (settled, most), &mut self.candidates) {
+                    let is_open = |partner: &&u32| settled.get(**partner as usize) != Some(&true);
+                    self.candidates.extend(rows[start as usize..end as usize].iter().filter(is_open));
+                }
+                self.next.0 += 1;
+            }
+            let kept = self.candidates.len().saturating_sub(self.pairs_max - own.len());
+            other.extend(self.candidates.drain(kept..));
+            own.resize(other.len(), self.found.rows[self.next.0 - 1]);
+        }
+        [own, other]
+    }
+
+    /// For rows that need one partner. Those without few candidates search their groups.
+    fn first_indexed_pairs(&mut self, ranges: &[[u32; 2]], rows: &[u32], index: &mut PointIndex) -> Pairs {
+        let [mut own, mut other] = Pairs::default();
+        while own.len() + self.searching.len() < self.pairs_max
+            && let Some((points, &row)) = self.points.as_mut().zip(self.found.rows.get(self.next.0))
+        {
+            let key = self.found.ids[self.next.0];
+            let [start, end] = ranges[key as usize];
+            if !index.find(
+                (points, row),
+                (key, start..end),
+                (&[], FIRST_CANDIDATES_MAX),
+                &mut self.candidates,
+            ) {
+                self.searching.push((row, start..end));
+            }
+            other.append(&mut self.candidates);
+            own.resize(other.len(), row);
+            self.next.0 += 1;
+        }
+        self.search_on(rows, None, [own, other])
+    }
+
     /// Pairs each row that still lacks a partner with the next few of its group.
     fn first_pairs(&mut self, ranges: &[[u32; 2]], rows: &[u32], ordered: Option<&Ordered>) -> Pairs {
         let room = self.pairs_max - self.searching.len();
@@ -247,7 +315,11 @@ impl Probe {
             self.searching.push((*row, narrowed.unwrap_or(start..end)));
             self.next.0 += 1;
         }
-        let ([mut own, mut other], each) = (Pairs::default(), self.pairs_max / self.searching.len().max(1));
+        self.search_on(rows, ordered, Pairs::default())
+    }
+
+    fn search_on(&mut self, rows: &[u32], ordered: Option<&Ordered>, [mut own, mut other]: Pairs) -> Pairs {
+        let each = self.pairs_max / self.searching.len().max(1);
         for (row, rest) in &mut self.searching {
             let next = || match ordered {
                 Some(ordered) => ordered.next(rest, self.limits[*row as usize]),

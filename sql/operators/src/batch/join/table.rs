@@ -14,6 +14,7 @@ use flott_schema::Result;
 use super::index::{Dense, Hashed, Index};
 use super::ordered::Ordered;
 use super::output::Output;
+use super::points::PointIndex;
 use super::store::{Pieces, ROWS_MAX};
 use crate::batch::keys::ABSENT;
 use crate::batch::spill::used_by;
@@ -94,6 +95,8 @@ pub struct Table {
     pub groups: Groups,
     /// Set if the condition has inequalities, and a key many rows.
     pub ordered: Option<Ordered>,
+    /// Takes its place if the condition has branches.
+    pub points: Option<PointIndex>,
     /// Whether each row has had a partner, if rows of this side are emitted by themselves.
     pub matched: Vec<bool>,
     /// How many of the first rows are known to have had one.
@@ -118,12 +121,16 @@ pub fn pair_bytes(columns: &[ArrayRef], repeats: bool) -> usize {
 impl Table {
     fn group(&mut self, output: &Output, keys: usize, ids: &[u32]) {
         self.groups = if output.needs_rows_of(self.side) { Groups::of(ids, keys) } else { Groups::Identity };
-        self.ordered = match &mut self.groups {
-            Groups::Many { ranges, rows } => Ordered::new(ranges, rows, || {
-                output.operands(self.side, (&self.columns, self.rows), self.side)
-            }),
-            _ => None,
-        };
+        (self.ordered, self.points) = (None, None);
+        let Groups::Many { ranges, rows } = &mut self.groups else { return };
+        self.points = output.branches().and_then(|condition| {
+            let table = ChangeBatch::new(self.rows, self.columns.clone()).ok()?;
+            PointIndex::new(condition, (self.side, &table), ranges, rows)
+        });
+        if self.points.is_none() {
+            let operands = || output.operands(self.side, (&self.columns, self.rows), self.side);
+            self.ordered = Ordered::new(ranges, rows, operands);
+        }
     }
 
     /// Whether its pairs with a batch are wanted. Once they are, all rows return to their groups, and stay there.
@@ -151,6 +158,7 @@ impl Table {
             + self.matched.len()
             + self.ids.as_ref().map_or(0, |ids| size_of_val(&ids[..]))
             + self.ordered.as_ref().map_or(0, Ordered::bytes)
+            + self.points.as_ref().map_or(0, PointIndex::bytes)
     }
 }
 
@@ -285,6 +293,7 @@ impl Builder {
             index,
             groups: Groups::Identity,
             ordered: None,
+            points: None,
             matched,
             matched_before: 0,
             has_pairs,

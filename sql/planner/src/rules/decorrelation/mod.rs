@@ -13,6 +13,7 @@ mod lift;
 mod others;
 mod outer;
 mod paired;
+mod periods;
 mod pushdown;
 mod remove;
 mod running;

@@ -60,6 +60,12 @@ pub struct Comparison {
 }
 
 impl Comparison {
+    /// The conditions of its keys, and another comparison of its inner value.
+    pub fn with(&self, name: &'static str, outer: &Expr) -> Vec<Expr> {
+        let keys = self.keys.iter().map(|key| equal(key.name, key.inner.clone(), key.outer.clone()));
+        keys.chain([equal(name, self.inner.clone(), outer.clone())]).collect()
+    }
+
     /// As it was written, with another value in the place of `inner`.
     pub fn of(&self, value: Expr) -> Expr {
         match self.is_mirrored {

@@ -11,7 +11,7 @@ use flott_table::unnest::Collection;
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, SATURATING_CAST, computed, equal, saturating};
-use crate::exprs::{ExprExt, intern, is_plain_key, is_safe, predicate, widens};
+use crate::exprs::{ExprExt, intern, is_safe, predicate, widens};
 use crate::logical::{Aggregate, Analytic, Op, Order, Over, Rel, Role, Unnest, narrowed};
 use crate::settings::Revision;
 
@@ -59,6 +59,20 @@ impl Merged {
         (rel, results)
     }
 
+    /// Sorts rows and probes with equal values by a second comparison, of a value of the row and one of the probe.
+    fn break_ties(&mut self, name: &str, [inner, outer]: [Expr; 2]) -> Option<()> {
+        let (marker, is_probe) = (self.over.order.pop()?, self.is_probe.clone());
+        // A NULL passes no comparison, so such a probe comes first and such a row last.
+        let is_last = [predicate("NOT", vec![is_probe.clone()]), predicate("IS NULL", vec![inner.clone()])];
+        let value = Expr::call("CASE", vec![is_probe, outer, inner]).ok()?;
+        self.over.order.extend([
+            Order { expr: predicate("AND", is_last.into()), descending: false, nulls_first: true },
+            Order { expr: value, descending: name.starts_with('>'), nulls_first: true },
+            Order { nulls_first: !name.ends_with('='), ..marker },
+        ]);
+        Some(())
+    }
+
     fn finished(self, rel: Rel, mut columns: Vec<Expr>) -> Lifted {
         let rel = computed(rel, &mut columns);
         match self.carried {
@@ -103,8 +117,11 @@ impl Outer<'_> {
             && (rel.is_batch || rel.updates && is_cheap && self.settings.state_ttl.is_zero())
             // Otherwise the join is refused, and with a reason.
             && (!keys.is_empty() || part.rel.is_bounded && self.rows.is_bounded);
-        let are_plain =
-            keys.iter().flat_map(|key| [&key.inner, &key.outer]).chain([inner, outer]).all(is_plain_key);
+        let are_plain = keys
+            .iter()
+            .flat_map(|key| [&key.inner, &key.outer])
+            .chain([inner, outer])
+            .all(|one| self.is_sortable(one));
         is_allowed && are_plain && *name != "<>" && inner.ty == outer.ty
     }
 
@@ -152,7 +169,8 @@ impl Outer<'_> {
         }
         let [low, high] = self.both_ends(&part.conditions).filter(|_| self.settings.avoids_pairs())?;
         let (near, far) = if first.descending { (high, low) } else { (low, high) };
-        (near.inner == far.inner && is_safe(&far.outer) && may_sort(&near)).then_some((near, Some(far)))
+        let is_safe = is_safe(&far.outer) || self.is_sortable(&far.outer);
+        (near.inner == far.inner && is_safe && may_sort(&near)).then_some((near, Some(far)))
     }
 
     fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>, kind: Probes) -> Merged {
@@ -201,16 +219,21 @@ impl Outer<'_> {
 
     /// The aggregates of `rel`, which has no keys, for each value of the parameters.
     pub fn running(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
-        if let Some(others) = self.others(rel, part, calls, kind) {
-            return Some(others);
-        }
+        self.others(rel, part, calls, kind)
+            .or_else(|| self.one_pass(rel, &self.with_period_as_key(part)?, calls, kind))
+            .or_else(|| self.one_pass(rel, part, calls, kind))
+            .or_else(|| self.between(rel, part, calls, kind))
+    }
+
+    pub fn one_pass(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
         let takes_more = self.settings.avoids_pairs()
             && (self.settings.uses_batch_operators()
                 || !rel.is_batch && self.settings.revision >= Revision::SLIDES_BANDS);
         // On a stream, a row then costs as much as its frame holds. Its pairs cost that only if each row is a probe too.
         let may_grow =
             |comparison: &Comparison| takes_more && (rel.is_batch || self.has_all_rows_of(part, comparison));
-        let prefix = self.only_comparison(&part.conditions).filter(|found| {
+        let (first, tie) = self.tie_broken(&part.conditions).map(|[first, tie]| (first, tie)).unzip();
+        let prefix = first.or_else(|| self.only_comparison(&part.conditions)).filter(|found| {
             let is_ascending = found.name.starts_with('<');
             let is_nearest = |call: &Aggregate| {
                 call.function == if is_ascending { Function::Max } else { Function::Min }
@@ -254,9 +277,13 @@ impl Outer<'_> {
             }
             wide.push(call);
         }
+        let tie = tie.map(|tie| (intern(&mut values, tie.inner.clone()), tie));
         let mut merged = self.merged(part, &comparison, values, kind);
         if frame != Extent::RUNNING {
             merged.over.order.truncate(1);
+        } else if let Some((at, tie)) = tie {
+            let outer = self.substituted(&tie.outer, &merged.conditions);
+            merged.break_ties(tie.name, [merged.values[at].clone(), outer])?;
         }
         wide.iter_mut().flat_map(Aggregate::exprs_mut).for_each(|expr| *expr = expr.inline(&merged.values));
         let (rel, results) = merged.probes(frame, wide.into_iter().map(Analytic::Aggregate).collect());

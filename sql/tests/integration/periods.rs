@@ -1,0 +1,57 @@
+//! Running totals with a tie-breaker or over periods of the calendar, against plans that make all pairs.
+
+use crate::harness::{BATCH, FOUR_TASKS, STREAMING};
+use crate::pairs::check;
+
+#[test]
+fn a_running_total_with_a_tie_breaker_is_one_pass() {
+    let conditions = [
+        "b.k = a.k AND (b.ts < a.ts OR b.ts = a.ts AND b.id <= a.id)",
+        "b.s = a.s AND (a.x > b.x AND a.k = b.k OR a.k < b.k)",
+        "b.k < a.k OR b.k = a.k AND b.s >= a.s",
+    ];
+    let query = |table, on| {
+        format!("SELECT id, (SELECT COUNT(*) + SUM(m) + MAX(x) FROM {table} b WHERE {on}) FROM t a")
+    };
+    check(&conditions.map(|on| query("t", on)), "Over(", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    let joined = |on| format!("SELECT a.id, COUNT(*), SUM(b.m) FROM t a LEFT JOIN u b ON {on} GROUP BY a.id");
+    check(&[conditions.map(joined), conditions.map(|on| query("u", on))].concat(), "Over(", &[&BATCH]);
+}
+
+#[test]
+fn a_total_to_date_is_one_pass() {
+    let queries = [
+        "b.s = a.s AND b.`day` BETWEEN FLOOR(a.`day` TO MONTH) AND a.`day`",
+        "b.s = a.s AND b.ts >= FLOOR(a.ts TO SECOND) AND b.ts < a.ts",
+        "b.k = a.k AND a.fine >= b.fine AND b.fine >= CAST(a.fine AS DATE)",
+    ]
+    .map(|on| format!("SELECT id, (SELECT COUNT(*) + SUM(m) + MAX(x) FROM t b WHERE {on}) FROM t a"));
+    check(&queries, "Over(", &[&BATCH, &STREAMING]);
+}
+
+#[test]
+fn a_total_of_the_last_months_is_two_passes() {
+    let table = |name: &str| {
+        format!(
+            "(SELECT id, s, x, m, TRY_CAST('2024-' || MOD(id, 13) || '-' || MOD(id, 32) AS DATE) AS d FROM {name})"
+        )
+    };
+    let mut queries = Vec::new();
+    for on in [
+        "b.s = a.s AND b.d > a.d - INTERVAL '3' MONTH AND b.d <= a.d",
+        "b.d >= a.d + INTERVAL '1' MONTH AND b.d < a.d + INTERVAL '1' YEAR",
+        "b.x BETWEEN TRY_CAST(LEFT(CAST(a.x AS STRING), 1) AS INT) AND MOD(a.x, 5)",
+    ] {
+        let [t, u] = ["t", "u"].map(table);
+        queries.push(format!("SELECT id, (SELECT COUNT(*) FROM {u} b WHERE {on}) FROM {t} a"));
+        queries.push(format!("SELECT a.id, COUNT(*), SUM(b.m), AVG(b.x), SUM(b.x) FILTER (WHERE b.x > 5) FROM {t} a LEFT JOIN {u} b ON {on} GROUP BY a.id"));
+    }
+    check(&queries, "Over(", &[&BATCH]);
+}
+
+#[test]
+fn an_as_of_join_may_limit_its_distance_in_months() {
+    let query = "SELECT id, (SELECT x FROM u b WHERE b.s = a.s AND b.`day` <= a.`day`
+        AND b.`day` > a.`day` - INTERVAL '1' MONTH + INTERVAL '29' DAY ORDER BY b.`day` DESC LIMIT 1) FROM t a";
+    check(&[query], "Over(", &[&BATCH, &STREAMING]);
+}
