@@ -30,8 +30,8 @@ use crate::lists::{Cursor, entries};
 pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 /// Building an index costs about as much as comparing so many changes with all rows.
 const SCANS_MAX: usize = if cfg!(test) { 4 } else { 16 };
-/// The same for an index with an entry for each character of its texts.
-const TEXT_SCANS_MAX: usize = if cfg!(test) { 8 } else { 512 };
+/// The same for each byte of an average text, if its suffixes are indexed too.
+const SCANS_PER_BYTE: usize = 8;
 /// A step finds about so many pairs of a change and a target.
 const VISITS_MAX: usize = if cfg!(test) { 8 } else { 1 << 18 };
 /// A row that needs one match gets so many partners first, and so many times more in each further step.
@@ -60,6 +60,7 @@ struct Index {
     scans: usize,
     /// How many changes have sought a part inside of its texts, while it lacked their suffixes.
     text_scans: usize,
+    text_bytes: usize,
     /// Whether it has the inner suffixes of its texts.
     has_suffixes: bool,
     /// Whether a stored row needs those of the other side.
@@ -78,6 +79,12 @@ struct Index {
 impl Index {
     fn bytes(&self) -> usize {
         LIST_BYTES + self.bounds.bytes() + BLOCK_BYTES * self.blocks.len()
+    }
+
+    /// Counts changes that need its suffixes. Returns whether scans for such changes have cost as much as indexing those.
+    fn earns_suffixes(&mut self, changes: usize) -> bool {
+        self.text_scans += changes + 2;
+        self.text_scans >= SCANS_PER_BYTE * self.text_bytes / self.rows.max(1)
     }
 
     fn place(&self, list: Place, block: u32) -> Place {
@@ -241,19 +248,19 @@ impl Search {
         // Decoding the rows costs as much as two comparisons.
         (index.scans, index.is_used) = (SCANS_MAX.min(index.scans + changes.len() + 2), true);
         let mut visits = None;
-        if index.scans == SCANS_MAX && limits.all.is_empty() {
-            *limits = self.limits(batch);
-        }
-        let mut lacks_suffixes = !index.has_suffixes && limits.seek_inside(changes);
-        index.text_scans += if lacks_suffixes { changes.len() + 2 } else { 0 };
-        if lacks_suffixes && index.text_scans >= TEXT_SCANS_MAX {
-            index = Index { scans: SCANS_MAX, has_suffixes: true, is_used: true, ..Index::default() };
-            lacks_suffixes = false;
-        }
-        if index.scans == SCANS_MAX && !lacks_suffixes {
+        if index.scans == SCANS_MAX {
             index.bounds.add(returned);
             self.update(&mut index, stored, (key, list))?;
-            visits = Some(find(&mut index, list, (changes, wanted), limits)?);
+            if limits.all.is_empty() {
+                *limits = self.limits(batch);
+            }
+            let mut is_fit = index.has_suffixes || !limits.seek_inside(changes);
+            if !is_fit && index.earns_suffixes(changes.len()) {
+                index = Index { scans: SCANS_MAX, has_suffixes: true, is_used: true, ..Index::default() };
+                self.update(&mut index, stored, (key, list))?;
+                is_fit = true;
+            }
+            visits = is_fit.then(|| find(&mut index, list, (changes, wanted), limits)).transpose()?;
         }
         self.bytes += index.bytes();
         self.indexes.insert(name, index);
@@ -384,6 +391,7 @@ impl Search {
             let mut points = Points::new(&*self.condition, self.side, &rows, &self.hasher);
             for (row, target) in targets.into_iter().enumerate() {
                 index.seeks_inside |= points.seeks_inside(row);
+                index.text_bytes += points.text_bytes(row);
                 points.visit(row, index.has_suffixes, |range| to.push((range, target)));
                 if row % 64 == 63 {
                     self.spill_excess(index, to)?;
