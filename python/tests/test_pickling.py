@@ -309,7 +309,9 @@ def test_maps_give_iterators(count):
         assert sorted([first, *keys]) == list(range(count)) and next(keys, None) is None
     assert len(view.keys()) == count and pickle.loads(pickle.dumps(view)) == dict(view) == dict(view.items())
     entries = MapState(store, "m")
-    assert len(entries.keys()) == count
+    if count < PAGE_ITEMS:
+        values = entries.values()
+        assert (sum(values), len(values), sum(values), values[0], pickle.loads(pickle.dumps(values))) == (-6, 4, -6, 0, [0, -1, -2, -3])
     for value in (values := entries.values()):
         if value % 2:
             values.remove()

@@ -66,13 +66,17 @@ def test_sessions_merge_in_any_order(env):
     assert sorted(listed.union(counted).execute_and_collect()) == wanted
 
 
-def test_sessions_refuse_state_for_each_window(env):
+def test_a_session_that_would_lose_its_state_is_refused(env):
     class Firings(ds.ProcessWindowFunction):
         def process(self, key, context, elements):
             yield context.window_state().get_state(ds.ValueStateDescriptor("firings")).value()
 
+    def sessions():
+        return timed(env, [("a", 1), ("a", 2)]).window(ds.EventTimeSessionWindows.with_gap(2))
+
+    assert list(sessions().process(Firings()).execute_and_collect()) == [None]
     with pytest.raises(flott.Error, match="use global_state"):
-        list(timed(env, [("a", 1)]).window(ds.EventTimeSessionWindows.with_gap(2)).process(Firings()).execute_and_collect())
+        list(sessions().trigger(ds.CountTrigger.of(1)).process(Firings()).execute_and_collect())
 
 
 def test_a_trigger_by_the_clock_fires_again_for_a_window_that_the_clock_has_passed():

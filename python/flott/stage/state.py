@@ -14,6 +14,7 @@ from .timers import EXPIRY, Timers, now_ms
 
 K = TypeVar("K")
 T = TypeVar("T")
+NO_ENTRY = "remove needs an entry; call next first"
 
 
 class State:
@@ -75,49 +76,57 @@ class ListState(State, Generic[T]):
         return iter(self.get())
 
 
-class Noting:
-    """The items of a long map, and how far they are read."""
-
-    def __init__(self, items: Iterator[tuple[Any, Any]], size: int) -> None:
-        self.items, self.size, self.count = items, size, 0
-        self.last: tuple[Any, Any] = None, None
-
-    def __len__(self) -> int:
-        return self.size
-
-    def __iter__(self) -> Iterator[tuple[Any, Any]]:
-        for item in self.items:
-            self.count, self.last = self.count + 1, item
-            yield item
-
-
 class Entries(Iterator[T]):
-    """An iterator over the items of a map, or over their first or second parts."""
+    """An iterator over the items of a long map, or over their first or second parts."""
 
-    def __init__(self, of: MapMethods[Any, Any], part: int | None) -> None:
-        self.of, items = of, of._items()
-        # A list tells its place by the length of its rest, which costs a loop nothing.
-        self.all: list[tuple[Any, Any]] | Noting = items if isinstance(items, list) else Noting(iter(items), of._size())
-        self.rest = iter(self.all)
-        self.parts: Iterator[Any] = self.rest if part is None else map(itemgetter(part), self.rest)
+    def __init__(self, of: MapMethods[Any, Any], items: Iterable[tuple[Any, Any]], part: int | None) -> None:
+        self.of, self.rest, self.part = of, iter(items), part
+        self.last: tuple[Any, Any] | None = None
 
-    def __iter__(self) -> Iterator[T]:
-        return self.parts
-
-    def __next__(self) -> T:
-        return next(self.parts)  # type: ignore[no-any-return]
-
-    def __len__(self) -> int:
-        return length_hint(self.rest) if isinstance(self.all, list) else max(self.all.size - self.all.count, 0)
+    def __next__(self) -> Any:
+        self.last = item = next(self.rest)
+        return item if self.part is None else item[self.part]
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("it holds an iterator over map state, of which list() makes a value")
 
     def remove(self) -> None:
         """Removes the entry that it gave last."""
-        if not (count := len(self.all) - len(self)):
-            raise ValueError("remove needs an entry; call next first")
-        self.of.remove((self.all[count - 1] if isinstance(self.all, list) else self.all.last)[0])
+        if self.last is None:
+            raise ValueError(NO_ENTRY)
+        self.of.remove(self.last[0])
+
+
+class Listed(list[Any]):
+    """Those of a short map. It is a list that starts anew in each loop, until `next` makes it an iterator as in PyFlink."""
+
+    rest: Iterator[Any] | None = None
+    is_iterator = False
+
+    def __init__(self, of: MapMethods[Any, Any], items: list[tuple[Any, Any]], part: int | None) -> None:
+        super().__init__(items if part is None else map(itemgetter(part), items))
+        self.of, self.all = of, items
+
+    def __iter__(self) -> Iterator[Any]:
+        if self.rest is None or not self.is_iterator:
+            self.rest = super().__iter__()
+        return self.rest
+
+    def __next__(self) -> Any:
+        self.is_iterator = True
+        return next(iter(self))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return list, (self[:],)
+
+    def remove(self, *value: Any) -> None:
+        """Without a value, removes from the map the entry that it gave last."""
+        if value:
+            return super().remove(*value)
+        # A list tells its place by the length of its rest, which costs a loop nothing.
+        if self.rest is None or not (count := len(self) - length_hint(self.rest)):
+            raise ValueError(NO_ENTRY)
+        self.of.remove(self.all[count - 1][0])
 
 
 class MapMethods(Generic[K, T]):
@@ -128,22 +137,23 @@ class MapMethods(Generic[K, T]):
     put: Callable[[K, T], None]
     remove: Callable[[K], None]
     _items: Callable[[], Iterable[tuple[K, T]]]
-    # Only if `_items` gives no list.
-    _size: Callable[[], int]
 
     def put_all(self, dict_value: Mapping[K, T] | Iterable[tuple[K, T]]) -> None:
         # PyFlink documents a dict, but takes pairs.
         for key, value in dict_value.items() if hasattr(dict_value, "items") else dict_value:
             self.put(key, value)
 
-    def items(self) -> Entries[tuple[K, T]]:
-        return Entries(self, None)
+    def _parts(self, part: int | None) -> Listed | Entries[Any]:
+        return Listed(self, items, part) if isinstance(items := self._items(), list) else Entries(self, items, part)
 
-    def keys(self) -> Entries[K]:
-        return Entries(self, 0)
+    def items(self) -> Iterator[tuple[K, T]]:
+        return self._parts(None)
 
-    def values(self) -> Entries[T]:
-        return Entries(self, 1)
+    def keys(self) -> Iterator[K]:
+        return self._parts(0)
+
+    def values(self) -> Iterator[T]:
+        return self._parts(1)
 
     def __getitem__(self, key: K) -> T | None:
         return self.get(key)
@@ -185,9 +195,6 @@ class MapState(State, MapMethods[K, T]):
     def _items(self) -> Iterable[tuple[K, T]]:
         paged: PagedMap | None = self.store.record.get(self.slot)
         return [] if paged is None else paged.items(self.store)
-
-    def _size(self) -> int:
-        return int(self.store.record[self.slot].size)
 
     def is_empty(self) -> bool:
         return self.slot not in self.store.record

@@ -32,6 +32,8 @@ from .store import ListView
 from .timers import MAX_TIME, now_ms
 
 CONTENTS, SESSIONS = "$window", "$sessions"
+# Marks a session whose function has asked for its `window_state`.
+HAS_STATE = "$state"
 
 
 @dataclass
@@ -69,11 +71,6 @@ class Windows(Operator):
         return [windowing.add_to_plain if is_plain and slides else windowing.add]
 
 
-class SessionStateStore(KeyedStateStore):
-    def _state(self, descriptor: StateDescriptor) -> Any:
-        raise Refusal(f"a session would lose the state '{descriptor.name}' each time it grows; as in PyFlink, use global_state")
-
-
 class WindowContext(Refusing):
     """What assigners, triggers and window functions get."""
 
@@ -95,7 +92,9 @@ class WindowContext(Refusing):
         return self._window
 
     def window_state(self) -> KeyedStateStore:
-        return SessionStateStore(self._task) if self._is_merging else KeyedStateStore(self._task, namespace=self._task.timers.namespace)
+        if self._is_merging:
+            self._task.store.record[HAS_STATE, self._task.timers.namespace] = True
+        return KeyedStateStore(self._task, namespace=self._task.timers.namespace)
 
     def global_state(self) -> KeyedStateStore:
         return KeyedStateStore(self._task)
@@ -207,6 +206,8 @@ class Windowing:
         if former := [TimeWindow(start, stop) for start, stop, _ in parts if (start, stop) != (whole.start, whole.end)]:
             self.context._enter(whole)
             self.context._merged = [one.namespace() for one in former]
+            if any((HAS_STATE, namespace) in self.store.record for namespace in self.context._merged):
+                raise Refusal("a session has grown after it fired, and would lose its window_state; as in PyFlink, use global_state")
             self.spec.trigger.on_merge(whole, self.context)
             for one in former:
                 self.timers.delete(self.kind, self.cleanup_time(one), self.context._enter(one))
@@ -254,6 +255,7 @@ class Windowing:
         if hasattr(self.spec.function, "clear"):
             self.spec.function.clear(self.context)
         if self.is_merging:
+            self.store.record.pop((HAS_STATE, namespace), None)
             del sessions[at]
             if not sessions:
                 del self.store.record[SESSIONS]
