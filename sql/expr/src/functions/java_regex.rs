@@ -230,7 +230,7 @@ fn translate(pattern: &str, end: &str) -> (String, bool) {
                 (rest, hyphen) = (&rest[1..], Hyphen::Member);
             }
             // In Rust two of them subtract a class.
-            '-' if classes > 0 && (out.ends_with('-') || rest.starts_with('-')) => out += r"\x2d",
+            '-' if classes > 0 => out += r"\x2d",
             _ if classes > 0 => {
                 classes -= i32::from(one == ']');
                 if one == ']' || one == '&' && out.ends_with('&') {

@@ -118,6 +118,7 @@ fn two_hyphens_or_an_incomplete_intersection_remove_nothing_from_a_class() {
         ("[+--]", "49 30125*"),
         (r"[\w--]", "+ ,*"),
         ("[&&+*&&]", "49 30-12,5"),
+        ("[--[1-3]]", "+49 0,5*"),
     ] {
         assert_eq!(table.values(&format!("REGEXP_REPLACE(s, '{class}', '')")), [rest], "{class}");
     }
