@@ -65,6 +65,8 @@ pub struct Blame {
     pub zone: ZoneId,
     /// The columns in which a retraction may differ from its row.
     pub varying: Vec<usize>,
+    /// Whether a retraction may be that of a row which an earlier query has passed.
+    pub has_old_rows: bool,
     /// Whether its batches are those of a source's reader.
     pub is_at_source: bool,
     pub sends_letters: bool,

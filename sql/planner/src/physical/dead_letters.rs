@@ -97,6 +97,7 @@ impl Plan {
             types: input.types.clone(),
             zone: self.settings.zone,
             varying: input.drift.varying(),
+            has_old_rows: self.is_edited,
             is_at_source: matches!(input.step, Step::Scan(_)) && !input.retracts(),
             sends_letters: self.sends_letters(at),
         }

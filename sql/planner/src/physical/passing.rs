@@ -2,7 +2,7 @@
 //!
 //! A calc or a join over retractions leaves such a row or pair out, and counts it in one task of the job. Its retraction fails in the same
 //! way, and is counted off. An error that is still counted at a whole cut fails the job, before that checkpoint is
-//! complete. So does the retraction of a row that was never counted, since an earlier query has written it.
+//! complete. After an edit, so does the retraction of a row that was never counted, since the earlier query has written it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ const MESSAGES_MAX: usize = 1000;
 const LETTERS_MAX: usize = 100_000;
 /// In such a message, it precedes the place and the row.
 const SEPARATOR: char = '\0';
-/// In any other, it precedes the row's hash. Without that, the retraction of an old row would count off a new one.
+/// In any other of an edited statement, it precedes the row's hash. Without that, the retraction of an old row would count off a new one.
 const BEFORE_HASH: char = '\x01';
 const HASH_DIGITS: usize = 16;
 /// How long an error lasts before it asks for a checkpoint, or without checkpoints fails the job.
@@ -72,7 +72,7 @@ impl Failure {
         let labels = as_null_error(error).as_ref().unwrap_or(error).labels();
         if blame.sends_letters {
             message += &format!("{SEPARATOR}{}{SEPARATOR}{}", blame.line, blame.data(batch, row));
-        } else {
+        } else if blame.has_old_rows {
             message += &format!("{BEFORE_HASH}{:0HASH_DIGITS$x}", blame.identity(batch, row));
         }
         Failure { rows: if comes { 1 } else { -1 }, message, labels }
@@ -268,7 +268,7 @@ struct Judge {
 
 impl Judge {
     fn count(&mut self, mut failure: Failure) {
-        // An earlier version has counted by the message alone.
+        // Before the edit, errors were counted by their message alone.
         if failure.rows < 0
             && !self.counts.contains_key(&failure.message)
             && self.counts.contains_key(failure.without_hash())
@@ -290,9 +290,12 @@ impl Judge {
         self.due_ms = if is_timed { self.due_ms.min(self.ctx.task.now_ms() + PATIENCE_MS) } else { i64::MAX };
     }
 
-    fn may_have_counted(&self, failure: &Failure) -> bool {
-        self.others.is_some()
-            || [&failure.message, failure.without_hash()].iter().any(|key| self.counts.contains_key(*key))
+    fn is_of_old_row(&self, failure: &Failure) -> bool {
+        let keys = [&failure.message, failure.without_hash()];
+        failure.rows < 0
+            && keys[0] != keys[1]
+            && self.others.is_none()
+            && !keys.iter().any(|key| self.counts.contains_key(*key))
     }
 
     fn all(&self) -> impl Iterator<Item = &Failure> {
@@ -333,7 +336,7 @@ impl Operator for Judge {
     fn process(&mut self, batch: Batch<Failure>, _out: &mut Collector<()>) -> Result<()> {
         for failure in batch.records {
             // The new half of an update must not count off the old one.
-            if failure.rows < 0 && !self.sends_letters && !self.may_have_counted(&failure) {
+            if self.is_of_old_row(&failure) {
                 return Err(failure.error());
             }
             self.count(failure);
@@ -376,5 +379,33 @@ impl Operator for Judge {
 
     fn next_deadline_ms(&self) -> i64 {
         self.due_ms
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use flott_dataflow::context::{Settings, TaskContext};
+
+    use super::*;
+
+    /// An item of `errors.1`, as versions without hashes wrote it: one row with the message `zero`.
+    const FROZEN: &[u8] = b"\x01\x02\x04zero\x01\x04code\x0dinvalid-value";
+
+    #[test]
+    fn an_error_from_before_an_edit_is_counted_off_after_it() {
+        let task = Rc::new(TaskContext::new("job", "errors", 0, 1, 128, Settings::default()));
+        let (ctx, counts) = (OperatorContext::new(task, "errors", "errors"), BTreeMap::new());
+        let mut judge =
+            Judge { ctx, is_bounded: true, sends_letters: false, counts, others: None, due_ms: 0 };
+        let stored = decode_value::<Option<Failure>>(FROZEN).unwrap().unwrap();
+        judge.count(stored.clone());
+        assert_eq!(judge.verdict().unwrap_err().message(), "zero");
+        let retraction = Failure { rows: -1, message: format!("zero{BEFORE_HASH}{:016x}", 7), ..stored };
+        assert!(!judge.is_of_old_row(&retraction));
+        judge.count(retraction.clone());
+        judge.verdict().unwrap();
+        assert!(judge.is_of_old_row(&retraction));
     }
 }

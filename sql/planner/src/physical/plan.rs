@@ -46,6 +46,8 @@ pub struct Plan {
     pub(super) writers: BTreeMap<String, String>,
     /// For aggregates that were edited.
     pub(super) slots: BTreeMap<usize, Slots>,
+    /// Whether state or tables may have rows that another query has computed.
+    pub(super) is_edited: bool,
     /// For each `INSERT`: where its script has it, if errors are to say so.
     pub(super) lines: Vec<String>,
     /// What stateful nodes may find in the snapshot from which the job starts.

@@ -71,10 +71,14 @@ impl<'a> Side<'a> {
         found
     }
 
+    fn written(&self, sink: usize) -> &[Term] {
+        &self.shapes[self.inputs(sink)[0]].columns
+    }
+
     /// What a sink gets for the columns of its primary key.
     fn sink_key(&self, at: usize) -> Vec<Term> {
         let Step::Sink(table) = self.node(at).step else { return Vec::new() };
-        let written = &self.shapes[self.inputs(at)[0]].columns;
+        let written = self.written(at);
         self.plan.tables.sinks[table]
             .primary_key
             .iter()
@@ -431,13 +435,19 @@ impl Comparison<'_> {
         let is_sink = |side: &Side<'_>, at| matches!(side.node(at).step, Step::Sink(_));
         let sink = (at..self.new.shapes.len())
             .find(|sink| is_sink(&self.new, *sink) && self.new.way_to(*sink).contains(&at));
-        let now = sink.map(|sink| self.new.sink_key(sink)).unwrap_or_default();
+        let (now, key_now) =
+            sink.map(|sink| (self.new.written(sink), self.new.sink_key(sink))).unwrap_or_default();
         let input = self.new.inputs(at)[0];
         let had_the_key = |other: usize| {
-            let (written, key) =
-                (&self.old.shapes[self.old.inputs(other)[0]].columns, self.old.sink_key(other));
-            self.new.shapes[input].columns.iter().take(keys).all(|term| written.contains(term))
-                && (key.is_empty() || now.is_empty() || key == now)
+            let (before, key) = (self.old.written(other), self.old.sink_key(other));
+            let is_declared = !key.is_empty() && !key_now.is_empty();
+            // Without a primary key, only its position tells of a column. A new column moves the others.
+            let was_written = |term: &Term| match !is_declared && before.len() == now.len() {
+                true => before.iter().zip(now).any(|pair| pair == (term, term)),
+                false => before.contains(term),
+            };
+            self.new.shapes[input].columns.iter().take(keys).all(was_written)
+                && (!is_declared || key == key_now)
         };
         let mut sinks = (0..self.is_taken.len())
             .filter(|other| is_sink(&self.old, *other) && self.share_a_sink(at, *other));

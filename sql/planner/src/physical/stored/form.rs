@@ -35,6 +35,8 @@ pub struct StoredPlan {
     /// See [`Plan::places`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) places: BTreeMap<String, u16>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_edited: bool,
 }
 
 impl StoredPlan {
@@ -96,6 +98,7 @@ impl StoredPlan {
             guards: self.guards.clone(),
             slots: self.slots.clone(),
             writers: self.writers.clone(),
+            is_edited: self.is_edited,
             statement: self.statement.clone(),
             tables,
             ..Plan::default()
@@ -152,6 +155,7 @@ impl Plan {
             slots: self.slots.clone(),
             writers: self.all_writers(&[]),
             places: self.places(),
+            is_edited: self.is_edited,
         };
         (plan, tables)
     }

@@ -236,6 +236,7 @@ impl Plan {
         };
         let needless: Vec<String> = mappings.iter().filter_map(|mapping| mapping.replaces.clone()).collect();
         let mut verdicts = self.inherit(mappings, snapshot);
+        self.is_edited = true;
         if let Some(stored) = &snapshot.plan {
             let endless = stored.uids.iter().zip(&stored.nodes).filter(|(_, (node, _))| !node.is_bounded);
             self.keep_routes(&endless.map(|(uid, _)| uid).collect());
