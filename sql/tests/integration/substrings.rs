@@ -21,6 +21,9 @@ fn a_search_finds_each_text_that_contains_a_word() {
         "POSITION(b.s IN a.s) > 0 AND a.id + 400 < b.id",
         "a.k = b.k AND (INSTR(a.s, b.s) <> 0 OR a.id + 500 = b.id)",
         "RIGHT(a.s, CHAR_LENGTH(b.s)) = b.s",
+        "a.s LIKE '%' || b.s",
+        // The part cannot be computed for one word, which the other condition rules out.
+        "a.id * b.id * (b.id - 400) <> 0 AND ENDSWITH(a.s, CAST(MOD(900, b.id - 400) AS STRING))",
     ];
     let forms = [
         "SELECT a.id, b.id FROM texts a FULL JOIN words b ON ?",

@@ -11,7 +11,7 @@ use hashbrown::DefaultHashBuilder;
 use flott_dataflow::columnar::ChangeBatch;
 
 use super::pairs::{Branch, Condition, Containment};
-use super::texts::{POINT_BITS, TextTest, is_inner, range_of, visit_suffixes};
+use super::texts::{Anchors, POINT_BITS, TextTest, range_of, visit_points};
 use crate::row::Encoder;
 
 enum Values {
@@ -69,17 +69,22 @@ impl Points {
         }
     }
 
-    /// Whether a row seeks a part that need not start its text. Only then do the inner suffixes of texts matter.
-    pub fn seeks_inside(&self, row: usize) -> bool {
-        self.branches.iter().flatten().any(|branch| match &branch.values {
-            Values::Parts(parts, test) => {
-                branch.text(parts, row).is_some_and(|part| is_inner(range_of(*test, part)))
-            }
-            _ => false,
-        })
+    /// Where the parts of some rows are sought in texts.
+    pub fn anchors(&self, rows: impl IntoIterator<Item = usize>) -> Anchors {
+        let of_parts = |branch: &'_ Encoded, row| match &branch.values {
+            Values::Parts(parts, test) => Some(range_of(*test, branch.text(parts, row)?).0),
+            _ => None,
+        };
+        let each = rows
+            .into_iter()
+            .flat_map(|row| self.branches.iter().flatten().filter_map(move |branch| of_parts(branch, row)));
+        // A branch that cannot be computed meets any point, so each text needs one.
+        let least =
+            if self.branches.iter().any(Option::is_none) { Anchors::START } else { Anchors::default() };
+        each.fold(least, |all, one| all | one)
     }
 
-    /// The most inner suffixes that the texts of a row can have.
+    /// The most points inside that the texts of a row can have.
     pub fn text_bytes(&self, row: usize) -> usize {
         let bytes = |branch: &Encoded| match &branch.values {
             Values::Texts(texts) => branch.text(texts, row).map_or(0, str::len),
@@ -89,7 +94,7 @@ impl Points {
     }
 
     /// Visits the lowest and the highest point of each range of a row.
-    pub fn visit(&mut self, row: usize, with_suffixes: bool, mut visit: impl FnMut([i128; 2])) {
+    pub fn visit(&mut self, row: usize, anchors: Anchors, mut visit: impl FnMut([i128; 2])) {
         let Points { branches, hasher, key } = self;
         for (number, branch) in branches.iter().enumerate() {
             let mut visit =
@@ -111,11 +116,11 @@ impl Points {
                 }
                 Values::Texts(texts) => {
                     if let Some(text) = branch.text(texts, row) {
-                        visit_suffixes(text, with_suffixes, |point| visit([point; 2]));
+                        visit_points(text, anchors, |point| visit([point; 2]));
                     }
                 }
                 Values::Parts(parts, test) => {
-                    branch.text(parts, row).map(|part| range_of(*test, part)).into_iter().for_each(visit)
+                    branch.text(parts, row).map(|part| range_of(*test, part).1).into_iter().for_each(visit)
                 }
             }
         }

@@ -25,7 +25,7 @@ mod streaming;
 mod temporal;
 #[cfg(test)]
 mod tests;
-mod texts;
+pub(crate) mod texts;
 mod view;
 mod window;
 

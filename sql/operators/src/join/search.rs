@@ -23,6 +23,7 @@ use super::meeting::Run;
 use super::pairs::Condition;
 use super::partners::{COUNT_BYTES, Partners, has_match};
 use super::side::{Place, Side};
+use super::texts::Anchors;
 use crate::batch::join::ordered::{Limits, bounds_of, limits_of};
 use crate::lists::{Cursor, entries};
 
@@ -61,10 +62,10 @@ struct Index {
     /// How many changes have sought a part inside of its texts, while it lacked their suffixes.
     text_scans: usize,
     text_bytes: usize,
-    /// Whether it has the inner suffixes of its texts.
-    has_suffixes: bool,
-    /// Whether a stored row needs those of the other side.
-    seeks_inside: bool,
+    /// Which points it has of its texts.
+    anchors: Anchors,
+    /// Those that its parts need of the other side's.
+    sought: Anchors,
     is_used: bool,
     bounds: Bounds,
     /// The numbers of pages, or the starts of spans. It is empty until the index is built.
@@ -136,20 +137,22 @@ impl RowLimits {
     /// Returns `false` if the row has more limits than the index has rows.
     fn add(&mut self, row: u32, index: &Index, to: &mut Vec<Limits>) -> bool {
         match (&mut self.points, self.all[row as usize]) {
-            (Some(points), Some(_)) if index.seeks_inside && points.text_bytes(row as usize) > index.rows => {
+            (Some(points), Some(_))
+                if index.sought.inside && points.text_bytes(row as usize) > index.rows =>
+            {
                 return false;
             }
             (Some(points), Some(_)) => {
-                points.visit(row as usize, index.seeks_inside, |[low, high]| to.push(Some([high, low])))
+                points.visit(row as usize, index.sought, |[low, high]| to.push(Some([high, low])))
             }
             (_, limits) => to.push(limits),
         }
         true
     }
 
-    fn seek_inside(&self, changes: &[Change]) -> bool {
-        let mut rows = changes.iter().flat_map(|change| change.rows());
-        self.points.as_ref().is_some_and(|points| rows.any(|row| points.seeks_inside(row as usize)))
+    fn anchors(&self, changes: &[Change]) -> Anchors {
+        let rows = changes.iter().flat_map(|change| change.rows()).map(|row| row as usize);
+        self.points.as_ref().map(|points| points.anchors(rows)).unwrap_or_default()
     }
 
     /// For a row that needs no more partners.
@@ -243,7 +246,7 @@ impl Search {
         let known = self.indexes.remove(&name).inspect(|index| self.bytes -= index.bytes());
         let mut index = known.unwrap_or_default();
         if index.rows / 2 > rows {
-            index = Index { scans: SCANS_MAX, has_suffixes: index.has_suffixes, ..Index::default() };
+            index = Index { scans: SCANS_MAX, anchors: index.anchors, ..Index::default() };
         }
         // Decoding the rows costs as much as two comparisons.
         (index.scans, index.is_used) = (SCANS_MAX.min(index.scans + changes.len() + 2), true);
@@ -254,11 +257,11 @@ impl Search {
             if limits.all.is_empty() {
                 *limits = self.limits(batch);
             }
-            let mut is_fit = index.has_suffixes || !limits.seek_inside(changes);
-            if !is_fit && index.earns_suffixes(changes.len()) {
-                index = Index { scans: SCANS_MAX, has_suffixes: true, is_used: true, ..Index::default() };
+            let anchors = index.anchors | limits.anchors(changes);
+            let is_fit = anchors.inside == index.anchors.inside || index.earns_suffixes(changes.len());
+            if is_fit && anchors != index.anchors {
+                index = Index { scans: SCANS_MAX, anchors, is_used: true, ..Index::default() };
                 self.update(&mut index, stored, (key, list))?;
-                is_fit = true;
             }
             visits = is_fit.then(|| find(&mut index, list, (changes, wanted), limits)).transpose()?;
         }
@@ -390,9 +393,9 @@ impl Search {
         if self.has_branches() {
             let mut points = Points::new(&*self.condition, self.side, &rows, &self.hasher);
             for (row, target) in targets.into_iter().enumerate() {
-                index.seeks_inside |= points.seeks_inside(row);
+                index.sought = index.sought | points.anchors([row]);
                 index.text_bytes += points.text_bytes(row);
-                points.visit(row, index.has_suffixes, |range| to.push((range, target)));
+                points.visit(row, index.anchors, |range| to.push((range, target)));
                 if row % 64 == 63 {
                     self.spill_excess(index, to)?;
                 }

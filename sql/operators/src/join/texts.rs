@@ -1,13 +1,20 @@
 //! Finds the texts that contain a part, as a suffix array does. Each suffix of a text is a point, and a part is the range of
 //! the suffixes that start with it.
 //!
-//! A text stands between two bytes that no UTF-8 has, so a part can also ask for its start or its end.
+//! The start of a text and its reversed end are points too, behind a byte that no UTF-8 has. URLs start and end alike, so
+//! longer starts and ends are hashed.
 
-/// So many bytes of a suffix make its point.
+use std::ops::BitOr;
+
+use flott_dataflow::key::stable_hash;
+
+/// So many bytes make a point.
 const BYTES: usize = 15;
 pub const POINT_BITS: usize = 8 * BYTES;
-const START: u8 = 0xfe;
-const END: u8 = 0xff;
+const HASHED_BYTES: [usize; 4] = [16, 24, 32, 48];
+/// The first bytes of the points of starts and ends. Those of their hashes are one more.
+const START: u8 = 0xfa;
+const END: u8 = 0xfc;
 
 /// What a text must do with a value of the other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,56 +25,93 @@ pub enum TextTest {
     Like,
 }
 
+/// Where in a text parts are sought. A text needs only the points of those places.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Anchors {
+    start: bool,
+    end: bool,
+    /// This takes a point for each character.
+    pub inside: bool,
+}
+
+impl Anchors {
+    const NONE: Anchors = Anchors { start: false, end: false, inside: false };
+    pub const START: Anchors = Anchors { start: true, ..Anchors::NONE };
+    pub const ALL: Anchors = Anchors { start: true, end: true, inside: true };
+}
+
+impl BitOr for Anchors {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Anchors {
+            start: self.start | other.start,
+            end: self.end | other.end,
+            inside: self.inside | other.inside,
+        }
+    }
+}
+
 fn prepended(byte: u8, point: i128) -> i128 {
     i128::from(byte) << (POINT_BITS - 8) | point >> 8
 }
 
-fn starts_char(byte: u8) -> bool {
-    byte & 0xc0 != 0x80
+fn starting_with(bytes: impl Iterator<Item = u8>) -> [i128; 2] {
+    let (head, count) =
+        bytes.take(BYTES).fold((0, 0), |(head, count), byte| (head << 8 | i128::from(byte), count + 1));
+    let free_bits = POINT_BITS - 8 * count;
+    [head << free_bits, ((head + 1) << free_bits) - 1]
 }
 
-/// Visits the point of the whole text. With `inner`, those of its other suffixes come first.
-pub fn visit_suffixes(text: &str, inner: bool, mut visit: impl FnMut(i128)) {
-    let bytes = &text.as_bytes()[..if inner { text.len() } else { text.len().min(BYTES) }];
-    let mut point = prepended(END, 0);
-    for byte in bytes.iter().rev() {
-        point = prepended(*byte, point);
-        if inner && starts_char(*byte) {
+/// The ranges of the texts that have these bytes at their start or at their end. The last is the narrowest.
+fn ranges_at(mark: u8, bytes: &[u8]) -> impl Iterator<Item = [i128; 2]> {
+    let plain = match mark {
+        START => starting_with([mark].into_iter().chain(bytes.iter().copied())),
+        _ => starting_with([mark].into_iter().chain(bytes.iter().rev().copied())),
+    };
+    let hashed = HASHED_BYTES.into_iter().filter(|count| *count <= bytes.len()).map(move |count| {
+        let part = if mark == START { &bytes[..count] } else { &bytes[bytes.len() - count..] };
+        [prepended(mark + 1, 0) | i128::from(stable_hash(part)); 2]
+    });
+    [plain].into_iter().chain(hashed)
+}
+
+pub fn visit_points(text: &str, anchors: Anchors, mut visit: impl FnMut(i128)) {
+    for (mark, _) in
+        [(START, anchors.start), (END, anchors.end)].into_iter().filter(|(_, is_sought)| *is_sought)
+    {
+        ranges_at(mark, text.as_bytes()).for_each(|[point, _]| visit(point));
+    }
+    let mut point = 0;
+    for byte in text.bytes().rev().take_while(|_| anchors.inside) {
+        point = prepended(byte, point);
+        if byte & 0xc0 != 0x80 {
             visit(point);
         }
     }
-    visit(prepended(START, point));
 }
 
-/// Whether the range of a part needs more than the points of whole texts.
-pub fn is_inner([low, _]: [i128; 2]) -> bool {
-    (low >> (POINT_BITS - 8)) as u8 != START
-}
-
-/// A text that passes the test has a point in this range. Of a long part the end counts, since URLs and ids start alike.
-pub fn range_of(test: TextTest, value: &str) -> [i128; 2] {
-    let (is_first, part, is_last) = match test {
-        TextTest::Contains => (false, value, false),
-        TextTest::EndsWith => (false, value, true),
+/// A text that passes the test has a point in this range. That is for the start of a pattern, or else for its longest run.
+pub fn range_of(test: TextTest, value: &str) -> (Anchors, [i128; 2]) {
+    let (start, part, is_last) = match test {
+        TextTest::Contains => ("", value, false),
+        TextTest::EndsWith => ("", value, true),
         TextTest::Like => {
-            let last = value.matches(['%', '_']).count();
-            let parts = value.split(['%', '_']).enumerate().map(|(at, part)| (at == 0, part, at == last));
-            parts
-                .max_by_key(|(is_first, part, is_last)| (part.len(), *is_first, *is_last))
-                .unwrap_or_default()
+            let runs = || value.split(['%', '_']);
+            let longest = runs().rev().enumerate().min_by_key(|(_, run)| std::cmp::Reverse(run.len()));
+            let (from_end, longest) = longest.unwrap_or_default();
+            (runs().next().unwrap_or_default(), longest, from_end == 0)
         }
     };
-    if part.is_empty() {
-        return [prepended(START, 0), prepended(END, 0) - 1];
+    let narrowest = |mark, run: &str| ranges_at(mark, run.as_bytes()).last().unwrap_or_default();
+    if !start.is_empty() || part.is_empty() {
+        (Anchors::START, narrowest(START, start))
+    } else if is_last {
+        (Anchors { end: true, ..Anchors::NONE }, narrowest(END, part))
+    } else {
+        let from = part.ceil_char_boundary(part.len().saturating_sub(BYTES));
+        (Anchors { inside: true, ..Anchors::NONE }, starting_with(part[from..].bytes()))
     }
-    let room = BYTES - usize::from(is_last);
-    let (is_first, part) = match part.len() < room {
-        true => (is_first, part),
-        false => (false, &part[part.ceil_char_boundary(part.len() - room)..]),
-    };
-    let bytes = is_first.then_some(START).into_iter().chain(part.bytes()).chain(is_last.then_some(END));
-    [0, (1 << POINT_BITS) - 1]
-        .map(|rest| bytes.clone().rev().fold(rest, |point, byte| prepended(byte, point)))
 }
 
 #[cfg(test)]
@@ -86,8 +130,8 @@ mod tests {
     }
 
     fn is_found(text: &str, test: TextTest, value: &str) -> bool {
-        let ([low, high], mut is_found) = (range_of(test, value), false);
-        visit_suffixes(text, is_inner([low, high]), |point| is_found |= (low..=high).contains(&point));
+        let ((anchors, [low, high]), mut is_found) = (range_of(test, value), false);
+        visit_points(text, anchors, |point| is_found |= (low..=high).contains(&point));
         is_found
     }
 
@@ -95,7 +139,7 @@ mod tests {
     fn a_text_that_passes_has_a_point_in_the_range() {
         let (mut random, letters) = (Random(1), ['a', 'b', '\0', 'é', '中', '😀', '\\', '%', '_']);
         for _ in 0..20_000 {
-            let chars = Vec::from_iter((0..random.below(24)).map(|_| letters[random.below(letters.len())]));
+            let chars = Vec::from_iter((0..random.below(30)).map(|_| letters[random.below(letters.len())]));
             let from = random.below(chars.len() + 1) * random.below(2);
             let to = chars.len() - random.below(chars.len() - from + 1) * random.below(2);
             let (text, part) = (String::from_iter(&chars), String::from_iter(&chars[from..to]));
@@ -113,8 +157,14 @@ mod tests {
 
     #[test]
     fn other_texts_have_none() {
-        for pattern in ["%shoe%", "example%", "%shop", "%x%/items/1235", "https://shop.example/items/1234/%"]
-        {
+        for pattern in [
+            "%shoe%",
+            "example%",
+            "%shop",
+            "%shop.exemplo/items/1234",
+            "%x%/items/1235",
+            "https://shop.example/users/%",
+        ] {
             assert!(!is_found("https://shop.example/items/1234", TextTest::Like, pattern), "{pattern}");
         }
     }

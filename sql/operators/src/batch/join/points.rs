@@ -9,6 +9,7 @@ use flott_dataflow::columnar::ChangeBatch;
 use super::ordered::{GROUP_ROWS_MIN, Ordered};
 use crate::join::branches::Points;
 use crate::join::pairs::Condition;
+use crate::join::texts::Anchors;
 
 /// A row has an entry for each element of its array, or each character of its text. Beyond so many, all pairs are tested.
 const ENTRIES_MAX: usize = 1 << 20;
@@ -21,8 +22,8 @@ pub struct PointIndex {
     ordered: Ordered,
     /// For each position.
     rows: Vec<u32>,
-    /// Whether a row seeks a part inside of texts.
-    seeks_inside: bool,
+    /// Where its rows seek their parts in texts.
+    pub sought: Anchors,
     hasher: DefaultHashBuilder,
 }
 
@@ -38,7 +39,7 @@ impl PointIndex {
         ranges.iter().find(|range| is_large(range))?;
         let hasher = DefaultHashBuilder::default();
         let mut points = Points::new(condition, side, table, &hasher);
-        // The inequalities of a pattern find its prefix without an entry for each character.
+        // Texts take an entry for each character, so inequalities are preferred. A pattern's start gives two.
         if condition.has_operands() && (0..table.len()).any(|row| points.text_bytes(row) > 0) {
             return None;
         }
@@ -50,7 +51,7 @@ impl PointIndex {
                 {
                     return None;
                 }
-                points.visit(*row as usize, true, |bounds| entries.push((bounds, *row)));
+                points.visit(*row as usize, Anchors::ALL, |bounds| entries.push((bounds, *row)));
             }
             entries[start..].sort_unstable();
             groups.push([start as u32, entries.len() as u32]);
@@ -59,7 +60,7 @@ impl PointIndex {
             ordered: Ordered::of_sorted(entries.iter().map(|(bounds, _)| *bounds)).with_reach(&groups),
             groups,
             rows: entries.iter().map(|(_, row)| *row).collect(),
-            seeks_inside: (0..table.len()).any(|row| points.seeks_inside(row)),
+            sought: points.anchors(0..table.len()),
             hasher,
         })
     }
@@ -82,11 +83,11 @@ impl PointIndex {
         (settled, most): (&[bool], usize),
         found: &mut Vec<u32>,
     ) -> bool {
-        let searches = if self.seeks_inside { points.text_bytes(row as usize) } else { 0 };
+        let searches = if self.sought.inside { points.text_bytes(row as usize) } else { 0 };
         if group.len() < searches.max(GROUP_ROWS_MIN as usize) {
             return false;
         }
-        points.visit(row as usize, self.seeks_inside, |[low, high]| {
+        points.visit(row as usize, self.sought, |[low, high]| {
             let limits = Some([high, low]);
             let mut rest = self.ordered.narrowed(self.groups[key as usize], limits);
             while found.len() <= most

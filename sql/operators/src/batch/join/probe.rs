@@ -22,6 +22,8 @@ use crate::join::branches::Points;
 const PAIRS_BYTES_MAX: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
 /// How many rows ahead the range of a key is prefetched.
 const AHEAD: usize = 16;
+/// Testing so many pairs costs less than a search inside of a text.
+const FEW_CANDIDATES: usize = if cfg!(test) { 2 } else { 24 };
 /// A row that needs one partner and has more candidates looks through its whole group, and stops at the first.
 const FIRST_CANDIDATES_MAX: usize = if cfg!(test) { 3 } else { 256 };
 
@@ -37,12 +39,22 @@ pub struct Probe {
     /// If the table has an index of points: those of the batch, and the candidates that the last row has left.
     points: Option<Points>,
     candidates: Vec<u32>,
+    /// Whether rows that need one partner still try a few, before those without one are searched for.
+    is_sampling: bool,
     /// Whether each row has had a partner, if rows of this side are emitted by themselves.
     matched: Vec<bool>,
     /// Whether the batch meets no other table.
     is_whole: bool,
     has_pairs: bool,
     pairs_max: usize,
+}
+
+/// The groups of a table that has an index of points, and perhaps an order too.
+struct Searches<'a> {
+    ranges: &'a [[u32; 2]],
+    rows: &'a [u32],
+    index: &'a mut PointIndex,
+    ordered: &'a mut Option<Ordered>,
 }
 
 /// Rows of the batch, and their partners in the table.
@@ -85,6 +97,8 @@ impl Probe {
             limits,
             points: points.map(|(index, condition)| index.points(condition, 1 - table.side, &batch)),
             candidates: Vec::new(),
+            is_sampling: points
+                .is_some_and(|(index, condition)| index.sought.inside && !condition.sends_letters()),
             batch,
             found,
             next: (0, 0),
@@ -111,11 +125,15 @@ impl Probe {
         let pairs = match &mut table.groups {
             Groups::Identity => self.single_pairs(|id| id),
             Groups::Unique(rows) => self.single_pairs(|id| rows[id as usize]),
-            Groups::Many { ranges, rows } if let Some(index) = &mut table.points => match has_pairs {
-                true => self.indexed_pairs(ranges, rows, index, &[]),
-                false if table.side == 0 => self.indexed_pairs(ranges, rows, index, &table.matched),
-                false => self.first_indexed_pairs(ranges, rows, index),
-            },
+            Groups::Many { ranges, rows } if let Some(index) = &mut table.points => {
+                let search = Searches { ranges, rows, index, ordered: &mut table.ordered };
+                match has_pairs {
+                    true => self.indexed_pairs(search, &[]),
+                    false if table.side == 0 => self.indexed_pairs(search, &table.matched),
+                    false if self.is_sampling => self.sampled_pairs(search),
+                    false => self.first_indexed_pairs(search),
+                }
+            }
             Groups::Many { ranges, rows } if let Some(ordered) = &mut table.ordered => match has_pairs {
                 true => self.ordered_pairs(ranges, rows, ordered, &[]),
                 false if table.side == 0 => self.ordered_pairs(ranges, rows, ordered, &table.matched),
@@ -253,28 +271,57 @@ impl Probe {
         [own, other]
     }
 
-    /// The same for the rows that its branches allow.
-    fn indexed_pairs(
+    /// Finds the candidates of the next row, by its branches or by its inequalities. The first search to end wins.
+    /// Returns its group instead, if there are more than `most`.
+    fn search_next(
         &mut self,
-        ranges: &[[u32; 2]],
-        rows: &[u32],
-        index: &mut PointIndex,
+        search: &mut Searches<'_>,
         settled: &[bool],
-    ) -> Pairs {
-        let [mut own, mut other] = Pairs::default();
-        while own.len() < self.pairs_max {
-            if self.candidates.is_empty() {
-                let Some((points, &row)) = self.points.as_mut().zip(self.found.rows.get(self.next.0)) else {
-                    break;
+        most: usize,
+    ) -> Option<Range<u32>> {
+        let (row, key) = (self.found.rows[self.next.0], self.found.ids[self.next.0]);
+        self.next.0 += 1;
+        let ([start, end], limits) =
+            (search.ranges[key as usize], self.limits.get(row as usize).copied().flatten());
+        let mut rest =
+            search.ordered.as_ref().map_or(start..end, |ordered| ordered.narrowed([start, end], limits));
+        let (group, most, mut allowed) = (rest.clone(), most.min(rest.len()), Vec::new());
+        let mut enough = if search.ordered.is_some() { most.min(FEW_CANDIDATES) } else { most };
+        loop {
+            while let Some(ordered) = search.ordered.as_mut().filter(|_| allowed.len() <= enough) {
+                let Some(at) = ordered.next(&mut rest, limits) else {
+                    self.candidates = allowed;
+                    return None;
                 };
-                let key = self.found.ids[self.next.0];
-                let [start, end] = ranges[key as usize];
-                let most = (end - start) as usize;
-                if !index.find((points, row), (key, start..end), (settled, most), &mut self.candidates) {
-                    let is_open = |partner: &&u32| settled.get(**partner as usize) != Some(&true);
-                    self.candidates.extend(rows[start as usize..end as usize].iter().filter(is_open));
+                match search.rows[at as usize] {
+                    partner if settled.get(partner as usize) == Some(&true) => ordered.remove(at),
+                    partner => allowed.push(partner),
                 }
-                self.next.0 += 1;
+            }
+            let find = |points| {
+                search.index.find((points, row), (key, start..end), (settled, enough), &mut self.candidates)
+            };
+            if self.points.as_mut().is_some_and(find) {
+                return None;
+            }
+            if enough == most {
+                return Some(group);
+            }
+            enough = most.min(8 * enough);
+        }
+    }
+
+    /// Pairs each row with its candidates.
+    fn indexed_pairs(&mut self, mut search: Searches<'_>, settled: &[bool]) -> Pairs {
+        let [mut own, mut other] = Pairs::default();
+        while own.len() < self.pairs_max
+            && (!self.candidates.is_empty() || self.next.0 < self.found.rows.len())
+        {
+            if self.candidates.is_empty()
+                && let Some(group) = self.search_next(&mut search, settled, usize::MAX)
+            {
+                let is_open = |partner: &u32| settled.get(*partner as usize) != Some(&true);
+                self.candidates.extend(group.map(|at| search.rows[at as usize]).filter(is_open));
             }
             let kept = self.candidates.len().saturating_sub(self.pairs_max - own.len());
             other.extend(self.candidates.drain(kept..));
@@ -283,27 +330,36 @@ impl Probe {
         [own, other]
     }
 
-    /// For rows that need one partner. Those without few candidates search their groups.
-    fn first_indexed_pairs(&mut self, ranges: &[[u32; 2]], rows: &[u32], index: &mut PointIndex) -> Pairs {
+    fn sampled_pairs(&mut self, search: Searches<'_>) -> Pairs {
         let [mut own, mut other] = Pairs::default();
-        while own.len() + self.searching.len() < self.pairs_max
-            && let Some((points, &row)) = self.points.as_mut().zip(self.found.rows.get(self.next.0))
-        {
-            let key = self.found.ids[self.next.0];
-            let [start, end] = ranges[key as usize];
-            if !index.find(
-                (points, row),
-                (key, start..end),
-                (&[], FIRST_CANDIDATES_MAX),
-                &mut self.candidates,
-            ) {
-                self.searching.push((row, start..end));
-            }
-            other.append(&mut self.candidates);
+        while let Some(&row) = self.found.rows.get(self.next.0).filter(|_| own.len() < self.pairs_max) {
+            let [start, end] = search.ranges[self.found.ids[self.next.0] as usize];
+            other.extend(search.rows[start as usize..end as usize].iter().take(FEW_CANDIDATES));
             own.resize(other.len(), row);
             self.next.0 += 1;
         }
-        self.search_on(rows, None, [own, other])
+        if self.next.0 == self.found.rows.len() {
+            (self.is_sampling, self.next.0) = (false, 0);
+        }
+        [own, other]
+    }
+
+    /// For rows that need one partner. Those without few candidates search their groups.
+    fn first_indexed_pairs(&mut self, mut search: Searches<'_>) -> Pairs {
+        let [mut own, mut other] = Pairs::default();
+        while own.len() + self.searching.len() < self.pairs_max
+            && let Some(&row) = self.found.rows.get(self.next.0)
+        {
+            if self.matched[row as usize] {
+                self.next.0 += 1;
+                continue;
+            }
+            let group = self.search_next(&mut search, &[], FIRST_CANDIDATES_MAX);
+            self.searching.extend(group.map(|group| (row, group)));
+            other.append(&mut self.candidates);
+            own.resize(other.len(), row);
+        }
+        self.search_on(search.rows, search.ordered.as_ref(), [own, other])
     }
 
     /// Pairs each row that still lacks a partner with the next few of its group.

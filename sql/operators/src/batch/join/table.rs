@@ -95,7 +95,7 @@ pub struct Table {
     pub groups: Groups,
     /// Set if the condition has inequalities, and a key many rows.
     pub ordered: Option<Ordered>,
-    /// Takes its place if the condition has branches.
+    /// The same for its branches.
     pub points: Option<PointIndex>,
     /// Whether each row has had a partner, if rows of this side are emitted by themselves.
     pub matched: Vec<bool>,
@@ -123,14 +123,12 @@ impl Table {
         self.groups = if output.needs_rows_of(self.side) { Groups::of(ids, keys) } else { Groups::Identity };
         (self.ordered, self.points) = (None, None);
         let Groups::Many { ranges, rows } = &mut self.groups else { return };
+        let operands = || output.operands(self.side, (&self.columns, self.rows), self.side);
+        self.ordered = Ordered::new(ranges, rows, operands);
         self.points = output.branches().and_then(|condition| {
             let table = ChangeBatch::new(self.rows, self.columns.clone()).ok()?;
             PointIndex::new(condition, (self.side, &table), ranges, rows)
         });
-        if self.points.is_none() {
-            let operands = || output.operands(self.side, (&self.columns, self.rows), self.side);
-            self.ordered = Ordered::new(ranges, rows, operands);
-        }
     }
 
     /// Whether its pairs with a batch are wanted. Once they are, all rows return to their groups, and stay there.
