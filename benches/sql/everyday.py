@@ -253,7 +253,7 @@ QUERIES = [
     ("ledger: a running balance with a tie-breaker", "hot", balance("b.ts < a.ts OR b.ts = a.ts AND b.n <= a.n")),
     ("ledger: a sum of the year to date", "hot", balance("b.ts BETWEEN FLOOR(a.ts TO YEAR) AND a.ts")),
     ("ledger: a sum of the last three months, in batch mode", "batch", balance("b.ts > a.ts - INTERVAL '3' MONTH AND b.ts <= a.ts")),
-    ("words: a left join on `LIKE '%' || word || '%'`", "even", WATCHED),
+    ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same of changes", "changes", WATCHED),
     ("words: the same in batch mode", "batch", WATCHED),
     (

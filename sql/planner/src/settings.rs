@@ -184,7 +184,7 @@ impl Revision {
     pub(crate) const SORTS_CAST_VALUES: Revision = Revision(21);
     /// `NOT IN` of several columns pairs only the distinct rows that have a NULL.
     pub(crate) const DISTINCT_UNKNOWNS: Revision = Revision(22);
-    /// A running total makes no pairs with a tie-breaker, or over a period of the calendar.
+    /// A running total makes no pairs with a tie-breaker, or over a period of the calendar. Nor does an as-of join by `RANK`.
     pub(crate) const SORTS_PERIODS: Revision = Revision(23);
 
     fn unnumbered() -> Self {

@@ -1,4 +1,4 @@
-//! Running totals with a tie-breaker or over periods of the calendar, against plans that make all pairs.
+//! Running totals and as-of joins with ties or over periods of the calendar, against plans that make all pairs.
 
 use crate::harness::{BATCH, FOUR_TASKS, STREAMING};
 use crate::pairs::check;
@@ -24,6 +24,8 @@ fn a_total_to_date_is_one_pass() {
         "b.s = a.s AND b.`day` BETWEEN FLOOR(a.`day` TO MONTH) AND a.`day`",
         "b.s = a.s AND b.ts >= FLOOR(a.ts TO SECOND) AND b.ts < a.ts",
         "b.k = a.k AND a.fine >= b.fine AND b.fine >= CAST(a.fine AS DATE)",
+        "b.s = a.s AND b.ts BETWEEN FLOOR(a.ts TO SECOND) AND a.ts AND (b.ts < a.ts OR b.ts = a.ts AND b.id <= a.id)",
+        "b.s = a.s AND (b.ts < a.ts OR b.ts = a.ts AND b.x < a.x) AND FLOOR(a.ts TO SECOND) <= b.ts",
     ]
     .map(|on| format!("SELECT id, (SELECT COUNT(*) + SUM(m) + MAX(x) FROM t b WHERE {on}) FROM t a"));
     check(&queries, "Over(", &[&BATCH, &STREAMING]);
@@ -54,4 +56,27 @@ fn an_as_of_join_may_limit_its_distance_in_months() {
     let query = "SELECT id, (SELECT x FROM u b WHERE b.s = a.s AND b.`day` <= a.`day`
         AND b.`day` > a.`day` - INTERVAL '1' MONTH + INTERVAL '29' DAY ORDER BY b.`day` DESC LIMIT 1) FROM t a";
     check(&[query], "Over(", &[&BATCH, &STREAMING]);
+}
+
+#[test]
+fn the_first_rank_of_a_join_has_all_the_nearest_partners() {
+    let forms = [
+        ("t a JOIN u b ON a.s = b.s AND b.ts <= a.ts", "RANK() OVER (PARTITION BY a.id ORDER BY b.ts DESC)"),
+        (
+            "t a LEFT JOIN u b ON a.s = b.s AND a.x < b.x",
+            "DENSE_RANK() OVER (PARTITION BY a.k ORDER BY b.x, b.k)",
+        ),
+        (
+            "u b RIGHT JOIN t a ON a.s = b.s AND b.`day` < a.ts + INTERVAL '9' DAY",
+            "RANK() OVER (PARTITION BY a.id ORDER BY b.`day` DESC)",
+        ),
+        (
+            "t a LEFT JOIN u b ON a.s = b.s AND b.x BETWEEN MOD(a.x, 3) AND a.x",
+            "RANK() OVER (PARTITION BY a.id ORDER BY b.x DESC)",
+        ),
+    ];
+    let queries = forms.map(|(from, rank)| {
+        format!("SELECT * FROM (SELECT a.id, a.k, b.id, b.m, {rank} AS n FROM {from}) WHERE n = 1")
+    });
+    check(&queries, "LAST_VALUE", &[&BATCH, &STREAMING, &FOUR_TASKS]);
 }

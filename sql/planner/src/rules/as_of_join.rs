@@ -2,19 +2,23 @@
 //!
 //! A partition's first n pairs are also among the first n of their own rows. So each row needs only its n nearest partners.
 //! One is enough for a grouping that ignores copies, and reads only the nearest value of the partners, or only their key.
+//! The first `RANK` needs the partners that equal the nearest one.
 
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
 
 use super::decorrelation::{any_join, nearest_join};
-use super::properties::{join_below, may_update, replace_join_below};
+use super::properties::{join_below, may_differ, may_update, replace_join_below};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, columns, is_exact, widened_column};
-use crate::logical::{Aggregate, Joining, Op, Order, Rel, of_one_side};
-use crate::settings::PlannerSettings;
+use crate::exprs::{ExprExt, columns, is_exact, is_plain_key, predicate, widened_column};
+use crate::logical::{Aggregate, Analytic, Joining, Op, Order, Rel, limit_in, of_one_side};
+use crate::settings::{PlannerSettings, Revision};
 
-pub const RULE: Rewrite =
-    Rewrite::Planned(|rel, settings| _ = below_rank(rel, settings).or_else(|| below_grouping(rel, settings)));
+pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| {
+    _ = below_rank(rel, settings)
+        .or_else(|| below_grouping(rel, settings))
+        .or_else(|| below_ties(rel, settings))
+});
 
 fn below_grouping(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let Op::Group { keys, calls } = &rel.op else { return None };
@@ -64,6 +68,40 @@ fn below_rank(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let order = order.iter().map(own).collect::<Option<Vec<_>>>()?;
     let joined = nearest_join(rel, join, side, (&order, *limit), settings)?;
     replace_join_below(rel, joined);
+    Some(())
+}
+
+/// `rel` is the filter of a `RANK` or `DENSE_RANK`.
+fn below_ties(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
+    let (Op::Calc { filter, .. }, [ranked]) = (&rel.op, &mut rel.inputs[..]) else { return None };
+    let Op::Over(over) = &ranked.op else { return None };
+    let is_first = matches!(over.calls[..], [(_, Analytic::Rank { .. })])
+        && filter.iter().any(|one| limit_in(one, ranked.width() - 1) == Some(1));
+    (is_first && settings.revision >= Revision::SORTS_PERIODS && (ranked.is_batch || ranked.updates))
+        .then_some(())?;
+    let (mut partition, mut first) = (over.partition.clone(), over.order.first()?.clone());
+    let join = join_below(ranked, &mut Vec::from_iter(partition.iter_mut().chain([&mut first.expr])))?;
+    let (Op::Join { outer, on }, width) = (&join.op, join.inputs[0].width()) else { return None };
+    let (side, own) = of_one_side(&first.expr, width)?;
+    let is_fit = columns(&partition).iter().all(|at| usize::from(*at >= width) != side)
+        && is_plain_key(&own)
+        && !may_differ(&join.inputs[side], &join.inputs[side].columns())
+        && may_update(join, &partition);
+    let order = Order { expr: own, ..first };
+    let nearest = nearest_join(ranked, join, side, (&[order], 1), settings).filter(|_| is_fit)?;
+    // The outer rows get the nearest value as their last column.
+    let (all, outer_columns) = (join.columns(), if side == 0 { width..join.width() } else { 0..width });
+    let value = Expr::column(outer_columns.end, first.expr.ty.clone());
+    let mut inputs = [
+        join.inputs[side].clone(),
+        nearest.project([&all[outer_columns.clone()], std::slice::from_ref(&first.expr)].concat()),
+    ];
+    inputs.rotate_left(side);
+    let moved = |expr: &Expr| expr.remap(|at| at + usize::from(at >= outer_columns.end));
+    let keys = on.iter().filter(|one| !matches!(one.as_call(), Some(("<" | "<=" | ">" | ">=", _))));
+    let on = keys.map(moved).chain([predicate("=", vec![moved(&first.expr), value])]).collect();
+    let joined = Rel::regular_join(inputs, *outer, on).project(all.iter().map(moved).collect());
+    replace_join_below(ranked, joined);
     Some(())
 }
 

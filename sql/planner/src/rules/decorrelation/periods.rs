@@ -42,13 +42,26 @@ impl Outer<'_> {
 
     /// The part with a key in place of the lower limit in `b.ts BETWEEN FLOOR(a.ts TO YEAR) AND a.ts`.
     pub fn with_period_as_key(&self, part: &Lifted) -> Option<Lifted> {
-        let [low, high] = self.both_ends(&part.conditions).filter(|_| self.sorts_periods())?;
-        (low.name == ">=" && low.inner == high.inner && starts_period(&low.outer, &high.outer))
-            .then_some(())?;
-        let period = low.outer.replace(&mut |time| (*time == high.outer).then(|| high.inner.clone()));
-        let mut conditions = high.with(high.name, &high.outer);
-        conditions.push(equal("=", period, low.outer));
-        Some(Lifted { conditions, ..part.clone() })
+        let comparison = |one: &Expr| self.only_comparison(std::slice::from_ref(one));
+        let with_key = |(at, low): (usize, &Expr)| {
+            let low = comparison(low).filter(|low| low.name == ">=" && self.sorts_periods())?;
+            let is_end =
+                |high: &Comparison| high.inner == low.inner && starts_period(&low.outer, &high.outer);
+            let mut rest = part.conditions.clone();
+            rest.remove(at);
+            // An order with a tie-breaker implies the end of a `BETWEEN`.
+            let mut ordered = rest.clone();
+            ordered.retain(|one| !comparison(one).is_some_and(|high| high.name == "<=" && is_end(&high)));
+            let (high, mut conditions) = match self.tie_broken(&ordered) {
+                Some([high, _]) => (high, ordered),
+                None => (self.only_comparison(&rest)?, rest),
+            };
+            (matches!(high.name, "<" | "<=") && is_end(&high)).then_some(())?;
+            let period = low.outer.replace(&mut |time| (*time == high.outer).then(|| high.inner.clone()));
+            conditions.push(equal("=", period, low.outer));
+            Some(Lifted { conditions, ..part.clone() })
+        };
+        part.conditions.iter().enumerate().find_map(with_key)
     }
 
     /// Both comparisons of `b.ts < a.ts OR b.ts = a.ts AND b.id <= a.id`, if the other conditions are keys.
