@@ -38,6 +38,8 @@ AS_OF = f"SELECT a.k, b.n FROM {PAIRS} WHERE b.ts = (SELECT MAX(ts) FROM t1 c WH
 OWN_TOTAL = "SELECT a.n, total FROM t0 a JOIN (SELECT k, {} AS total FROM t0 GROUP BY k) b ON a.k = b.k"
 OF_DAYS = """SELECT k, (SELECT n FROM t1 b WHERE a.k = b.k AND CAST(b.ts AS DATE) <= a.ts ORDER BY b.ts DESC LIMIT 1) AS n
     FROM t0 a"""
+TIED = f"""SELECT s, n FROM (SELECT a.s, b.n, RANK() OVER (PARTITION BY a.ts ORDER BY b.ts DESC) AS place
+    FROM {PAIRS} AND b.ts <= a.ts) WHERE place = 1"""
 WATCHED = "SELECT a.n, b.k FROM t0 a LEFT JOIN t1 b ON 'paid for ' || a.s || ', thanks' LIKE '%' || b.s || ',%'"
 
 
@@ -253,6 +255,7 @@ QUERIES = [
     ("ledger: a running balance with a tie-breaker", "hot", balance("b.ts < a.ts OR b.ts = a.ts AND b.n <= a.n")),
     ("ledger: a sum of the year to date", "hot", balance("b.ts BETWEEN FLOOR(a.ts TO YEAR) AND a.ts")),
     ("ledger: a sum of the last three months, in batch mode", "batch", balance("b.ts > a.ts - INTERVAL '3' MONTH AND b.ts <= a.ts")),
+    ("ledger: an as-of join by `RANK()`", "hot", TIED),
     ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same of changes", "changes", WATCHED),
     ("words: the same in batch mode", "batch", WATCHED),

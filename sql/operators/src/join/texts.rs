@@ -11,7 +11,7 @@ use flott_dataflow::key::stable_hash;
 /// So many bytes make a point.
 const BYTES: usize = 15;
 pub const POINT_BITS: usize = 8 * BYTES;
-const HASHED_BYTES: [usize; 4] = [16, 24, 32, 48];
+const HASHED_BYTES: [usize; 5] = [16, 20, 24, 32, 48];
 /// The first bytes of the points of starts and ends. Those of their hashes are one more.
 const START: u8 = 0xfa;
 const END: u8 = 0xfc;
