@@ -312,6 +312,10 @@ def test_maps_give_iterators(count):
     if count < PAGE_ITEMS:
         values = entries.values()
         assert (sum(values), len(values), sum(values), values[0], pickle.loads(pickle.dumps(values))) == (-6, 4, -6, 0, [0, -1, -2, -3])
+        values.sort()
+        next(iter(values))
+        with pytest.raises(ValueError, match="was changed"):
+            values.remove()
     for value in (values := entries.values()):
         if value % 2:
             values.remove()

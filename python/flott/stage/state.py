@@ -105,7 +105,7 @@ class Listed(list[Any]):
 
     def __init__(self, of: MapMethods[Any, Any], items: list[tuple[Any, Any]], part: int | None) -> None:
         super().__init__(items if part is None else map(itemgetter(part), items))
-        self.of, self.all = of, items
+        self.of, self.all, self.part = of, items, part
 
     def __iter__(self) -> Iterator[Any]:
         if self.rest is None or not self.is_iterator:
@@ -126,7 +126,10 @@ class Listed(list[Any]):
         # A list tells its place by the length of its rest, which costs a loop nothing.
         if self.rest is None or not (count := len(self) - length_hint(self.rest)):
             raise ValueError(NO_ENTRY)
-        self.of.remove(self.all[count - 1][0])
+        key = (item := self.all[count - 1])[0]
+        if len(self) != len(self.all) or self[count - 1] is not (item if self.part is None else item[self.part]):
+            raise ValueError("remove cannot tell the entry, since this list was changed; call remove(key) of the map")
+        self.of.remove(key)
 
 
 class MapMethods(Generic[K, T]):
