@@ -220,6 +220,15 @@ fn debeziums_hexadecimal_bytes_are_read_or_refused() {
     assert_fails(read("", &hex), "'debezium-json.binary.handling.mode'");
     assert_eq!(read("debezium-json.binary.handling.mode=hex", &hex).unwrap(), read("", &base64).unwrap());
     assert_fails(read("debezium-json.binary.handling.mode=hex", &base64), "wKgAAQ");
+    // One value of four such digits may well be Base64.
+    assert_eq!(read("", &[r#""c0a8""#, r#""c0a8""#, r#""wKgA""#, r#""c0a9""#]).unwrap().len(), 4);
+    assert_fails(read("", &[r#""c0a8""#, r#""c0a9""#]), "may be in hexadecimal");
+    let array = |items: &str| {
+        let message = format!(r#"{{"op":"c","after":{{"id":1,"v":[{items}]}}}}"#);
+        changes_of("debezium-json", Type::Array(Type::Bytes.into()), &[&message])
+    };
+    assert_fails(array(&hex.join(",")), "may be in hexadecimal");
+    assert_eq!(array(&[hex[2], base64[2]].join(",")).unwrap().len(), 1);
     let sink = Table::files(&folder.path().join("copy"), "debezium-json", &[("v", Type::Bytes)]);
     let source =
         Table::file(folder.path(), "debezium-json", &[("v", Type::Bytes)], r#"{"op":"c","after":{}}"#);

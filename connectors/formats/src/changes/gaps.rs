@@ -1,5 +1,7 @@
 //! Finds the values that a change lacks. Without this, a placeholder or a null would be stored in their place.
 
+use std::collections::BTreeMap;
+
 use flott_connectors::OnBadRecord;
 use flott_connectors::change::untyped::{Row, has_bytes};
 use flott_dataflow::columnar::RowKind;
@@ -35,8 +37,10 @@ pub struct Gaps {
     table: String,
     /// The columns of text or bytes in which that row had a value.
     long_columns: Vec<usize>,
-    /// The columns of bytes whose values might all have been hexadecimal digits so far.
+    /// The columns of bytes, or of arrays of them, whose values might all have been hexadecimal digits so far.
     pub(super) maybe_hex: Vec<usize>,
+    /// For such a column, its first value of four digits.
+    short_hex: BTreeMap<usize, String>,
 }
 
 impl Gaps {
@@ -51,6 +55,7 @@ impl Gaps {
             table: String::new(),
             long_columns: Vec::new(),
             maybe_hex: Vec::new(),
+            short_hex: BTreeMap::new(),
         })
     }
 
@@ -87,16 +92,24 @@ impl Gaps {
         if self.maybe_hex.iter().any(|at| rows.children[*at].has_value(rows.len())) {
             image.each_member(|name, value| {
                 let Some(at) = self.maybe_hex.iter().position(|at| rows.names[*at] == name) else { return };
-                let Some(digits) = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
-                    return;
+                let column = self.maybe_hex[at];
+                // Neither spelling has a quote.
+                let values = || value.split('"').skip(1).step_by(2).filter(|digits| !digits.is_empty());
+                let is_hex = |digits: &str| {
+                    digits.len().is_multiple_of(2)
+                        && digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
                 };
-                let is_hex = digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-                let is_base64 =
-                    !is_hex || digits.len() % 2 == 1 || schema.is_some_and(|it| has_bytes(it, name));
-                if is_base64 || !self.is_read(&rows.names[self.maybe_hex[at]]) {
+                if !values().all(is_hex)
+                    || schema.is_some_and(|it| has_bytes(it, name))
+                    || !self.is_read(&rows.names[column])
+                {
                     self.maybe_hex.remove(at);
-                } else if !matches!(digits.len(), 0 | 4) {
-                    // Of all groups of four letters in Base64, one in 256 has only such digits.
+                    return;
+                }
+                // Of all groups of four letters in Base64, one in 256 has only such digits. So it takes two of them.
+                let mut is_first =
+                    |digits: &str| self.short_hex.entry(column).or_insert_with(|| digits.into()) == digits;
+                if values().any(|digits| digits.len() != 4 || !is_first(digits)) {
                     found = Some(name.to_string());
                 }
             })?;

@@ -75,7 +75,9 @@ impl Changes {
                 };
                 for (at, Column { name, ty }) in format.columns.iter().enumerate() {
                     add_kinds(name.clone(), ty, &kind, &mut declared);
-                    gaps.maybe_hex.extend((is_hex.is_none() && *ty == Type::Bytes).then_some(at));
+                    let is_binary =
+                        *ty == Type::Bytes || matches!(ty, Type::Array(item) if **item == Type::Bytes);
+                    gaps.maybe_hex.extend((is_hex.is_none() && is_binary).then_some(at));
                 }
             }
             Tool::Canal => {
