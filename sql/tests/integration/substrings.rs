@@ -19,7 +19,7 @@ fn a_search_finds_each_text_that_contains_a_word() {
         "a.s LIKE '%' || b.s || '%'",
         "a.s LIKE b.s OR ENDSWITH(a.s, b.s)",
         "POSITION(b.s IN a.s) > 0 AND a.id + 400 < b.id",
-        "a.k = b.k AND (INSTR(a.s, b.s) <> 0 OR a.id + 500 = b.id)",
+        "a.k = b.k AND (INSTR(a.s, b.s) <> 0 OR a.id + 700 = b.id)",
         "RIGHT(a.s, CHAR_LENGTH(b.s)) = b.s",
         "a.s LIKE '%' || b.s",
         // The part cannot be computed for one word, which the other condition rules out.
@@ -36,7 +36,7 @@ fn a_search_finds_each_text_that_contains_a_word() {
     check_all("substrings", &cases, |(at, (form, on))| {
         let wanted = BATCH.table(TABLES, &form.replace('?', &format!("CAST({on} AS STRING) = 'TRUE'")))?;
         let (query, way) = (form.replace('?', on), [&STREAMING, &FOUR_TASKS, &TINY_BUDGET][at % 3]);
-        assert!(!wanted.is_empty(), "{query}");
+        assert!(wanted.len() > 1, "{query} gives only its header");
         in_each_way(&query, &[&BATCH, way], &|way| same_rows(&wanted, &way.table(TABLES, &query)?))
     });
 }

@@ -85,6 +85,22 @@ impl Bounds {
         self.spilled.iter_mut().try_for_each(|run| run.take(limits, taken, &mut visit))
     }
 
+    /// Fills `found` with the targets for all limits. Returns `false`, and leaves it empty, if there are more than `most`.
+    pub fn find_all(
+        &self,
+        all: impl Iterator<Item = Limits>,
+        found: &mut Vec<Target>,
+        most: usize,
+    ) -> Result<bool> {
+        for limits in all {
+            if self.find(limits, found, most)?.is_break() {
+                found.clear();
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Adds the target of each entry that fits the limits. It gives up if `found` would have more than `most`.
     pub fn find(&self, limits: Limits, found: &mut Vec<Target>, most: usize) -> Result<ControlFlow<()>> {
         // The rows of old runs may have expired.

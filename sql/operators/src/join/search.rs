@@ -5,6 +5,8 @@
 //! cost a read. A semi join's left rows leave the index at their first match. Entries for which the lease has no room
 //! go to a temporary file.
 
+mod index;
+
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -16,151 +18,30 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::memory::Lease;
 use flott_schema::Result;
 
-use super::bounds::{Bounds, Disk, Entry, Target, WHOLE};
+use self::index::{Entries, Index, ROW_BYTES, add_spans, find};
+pub use self::index::{RowLimits, SMALL_LOG_BYTES, Visits, Wanted};
+use super::bounds::{Disk, Entry, Target};
 use super::branches::Points;
 use super::changes::Change;
 use super::meeting::Run;
 use super::pairs::Condition;
 use super::partners::{COUNT_BYTES, Partners, has_match};
 use super::side::{Place, Side};
-use super::texts::Anchors;
-use crate::batch::join::ordered::{Limits, bounds_of, limits_of};
-use crate::lists::{Cursor, entries};
+use crate::batch::join::ordered::{bounds_of, limits_of};
+use crate::lists::Cursor;
 
-/// A log up to this size is compared with each change, and a larger one is indexed in spans of a quarter as much.
-pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 /// Building an index costs about as much as comparing so many changes with all rows.
 const SCANS_MAX: usize = if cfg!(test) { 4 } else { 16 };
-/// The same for each byte of an average text, if its suffixes are indexed too.
-const SCANS_PER_BYTE: usize = 8;
-/// A step finds about so many pairs of a change and a target.
-const VISITS_MAX: usize = if cfg!(test) { 8 } else { 1 << 18 };
-/// A row that needs one match gets so many partners first, and so many times more in each further step.
-const FIRST_FOUND: usize = 2;
-const FOUND_GROWTH: usize = 4;
 /// A stored row that is to get so many meets all, which costs less for each.
 const FOUND_MAX: usize = 1024;
 /// Indexes may take so much, whatever the pool allows.
 const BYTES_MIN: usize = if cfg!(test) { 16 << 10 } else { 1 << 20 };
 /// An index of so many rows is kept past the lease. With its entries on disk, it takes about two bytes for each row.
 const LARGE_ROWS: usize = if cfg!(test) { 256 } else { 4096 };
-/// What an index takes when it is empty, for each row, and for each block.
-const LIST_BYTES: usize = 256;
-const ROW_BYTES: usize = 42;
-const BLOCK_BYTES: usize = 24;
-
 #[derive(PartialEq, Eq, Hash)]
 enum List {
     Log(Vec<u8>),
     Pages(i64),
-}
-
-#[derive(Default)]
-struct Index {
-    /// How often the rows were compared with a change, before they were indexed.
-    scans: usize,
-    /// How many changes have sought a part inside of its texts, while it lacked their suffixes.
-    text_scans: usize,
-    text_bytes: usize,
-    /// Which points it has of its texts.
-    anchors: Anchors,
-    /// Those that its parts need of the other side's.
-    sought: Anchors,
-    is_used: bool,
-    bounds: Bounds,
-    /// The numbers of pages, or the starts of spans. It is empty until the index is built.
-    blocks: BTreeSet<u32>,
-    /// The pages that have new rows, or where the new rows of a log start.
-    written: BTreeSet<u32>,
-    log_end: u32,
-    /// Those that were read for it, some of them repeatedly.
-    rows: usize,
-}
-
-impl Index {
-    fn bytes(&self) -> usize {
-        LIST_BYTES + self.bounds.bytes() + BLOCK_BYTES * self.blocks.len()
-    }
-
-    /// Counts changes that need its suffixes. Returns whether scans for such changes have cost as much as indexing those.
-    fn earns_suffixes(&mut self, changes: usize) -> bool {
-        self.text_scans += changes + 2;
-        self.text_scans >= SCANS_PER_BYTE * self.text_bytes / self.rows.max(1)
-    }
-
-    fn place(&self, list: Place, block: u32) -> Place {
-        match list {
-            Place::Page(cursor) => Place::Page(cursor.at(block)),
-            Place::Flat(slot) | Place::Short(slot) | Place::Span(slot, _) => {
-                Place::Span(slot, [block, *self.blocks.range(block + 1..).next().unwrap_or(&self.log_end)])
-            }
-        }
-    }
-}
-
-/// Which of the pairs that the inequalities allow are wanted.
-#[derive(Clone, PartialEq)]
-pub enum Wanted {
-    All,
-    /// So many for each row of the changes.
-    Few(usize),
-    /// So many for each stored row. Its entry is then taken from the index, so that later changes do not find it.
-    FewOfStored(usize),
-    /// The same, if the rows of some taken entries still have no match.
-    Unmatched(usize, Vec<Entry>),
-}
-
-impl Wanted {
-    /// For the changes of a side of a semi join, where a left row needs one match.
-    pub fn of_semi_join(side: usize) -> Self {
-        if side == 0 { Wanted::Few(FIRST_FOUND) } else { Wanted::FewOfStored(1) }
-    }
-}
-
-/// The blocks for the first changes of a key, and the searches that follow once those are joined.
-#[derive(Default)]
-pub struct Visits {
-    /// Each change has the hash of the rows that it meets, and those ascend. Without hashes, it meets the whole block.
-    pub blocks: Vec<(Place, Vec<Change>, Vec<u32>)>,
-    pub next: Vec<(Wanted, Vec<Change>)>,
-}
-
-/// What the rows of a batch search for.
-#[derive(Default)]
-pub struct RowLimits {
-    /// For each row; empty until they are computed. With `points`, it only tells which rows are closed.
-    all: Vec<Limits>,
-    points: Option<Points>,
-}
-
-impl RowLimits {
-    /// Returns `false` if the row has more limits than the index has rows.
-    fn add(&mut self, row: u32, index: &Index, to: &mut Vec<Limits>) -> bool {
-        match (&mut self.points, self.all[row as usize]) {
-            (Some(points), Some(_))
-                if index.sought.inside && points.text_bytes(row as usize) > index.rows =>
-            {
-                return false;
-            }
-            (Some(points), Some(_)) => {
-                points.visit(row as usize, index.sought, |[low, high]| to.push(Some([high, low])))
-            }
-            (_, limits) => to.push(limits),
-        }
-        true
-    }
-
-    fn anchors(&self, changes: &[Change]) -> Anchors {
-        let rows = changes.iter().flat_map(|change| change.rows()).map(|row| row as usize);
-        self.points.as_ref().map(|points| points.anchors(rows)).unwrap_or_default()
-    }
-
-    /// For a row that needs no more partners.
-    pub fn close(&mut self, row: u32) {
-        if let Some(limits) = self.all.get_mut(row as usize) {
-            *limits = None;
-        }
-    }
 }
 
 /// The indexes of one stored side.
@@ -258,12 +139,14 @@ impl Search {
                 *limits = self.limits(batch);
             }
             let anchors = index.anchors | limits.anchors(changes);
-            let is_fit = anchors.inside == index.anchors.inside || index.earns_suffixes(changes.len());
+            let is_fit = anchors.inside == index.anchors.inside || index.earns_suffixes(changes, limits)?;
             if is_fit && anchors != index.anchors {
                 index = Index { scans: SCANS_MAX, anchors, is_used: true, ..Index::default() };
                 self.update(&mut index, stored, (key, list))?;
             }
-            visits = is_fit.then(|| find(&mut index, list, (changes, wanted), limits)).transpose()?;
+            if is_fit || index.ordered.is_some() {
+                visits = Some(find(&mut index, list, (changes, wanted), (limits, is_fit))?);
+            }
         }
         self.bytes += index.bytes();
         self.indexes.insert(name, index);
@@ -273,12 +156,10 @@ impl Search {
 
     fn limits(&self, batch: &ChangeBatch) -> RowLimits {
         let side = 1 - self.side;
-        if !self.has_branches() {
-            let all = limits_of(&self.condition.operands_for(self.side, side, batch), batch.len());
-            return RowLimits { all, points: None };
+        RowLimits {
+            all: limits_of(&self.condition.operands_for(self.side, side, batch), batch.len()),
+            points: self.has_branches().then(|| Points::new(&*self.condition, side, batch, &self.hasher)),
         }
-        let points = Some(Points::new(&*self.condition, side, batch, &self.hasher));
-        RowLimits { all: vec![Some([0; 2]); batch.len()], points }
     }
 
     /// The entries of a list that still name a row without a match.
@@ -309,7 +190,7 @@ impl Search {
         }
         let allowance = self.allowance(self.bytes);
         if self.bytes > allowance.max(self.spilled_bytes + (self.spilled_bytes / 4).max(BYTES_MIN / 2)) {
-            self.indexes.values_mut().try_for_each(|index| index.bounds.spill(Vec::new(), &self.disk))?;
+            self.indexes.values_mut().try_for_each(|index| index.spill(Default::default(), &self.disk))?;
             self.keep(|_| true);
             if self.bytes > allowance - allowance / 4 {
                 self.keep(|index| index.rows >= LARGE_ROWS);
@@ -356,7 +237,7 @@ impl Search {
 
     /// Reads the blocks that the index lacks.
     fn update(&mut self, index: &mut Index, stored: &mut Side, (key, list): (&[u8], Place)) -> Result<()> {
-        let (mut entries, mut targets, mut chain) = (Vec::new(), Vec::new(), None);
+        let (mut entries, mut targets, mut chain) = (Entries::default(), Vec::new(), None);
         if index.blocks.is_empty() {
             chain = list.page();
             chain.inspect(|_| stored.lists.pages.prepare_for_search());
@@ -376,7 +257,8 @@ impl Search {
                 self.take_entries(stored, (index, std::mem::take(&mut targets)), &mut entries)?;
             }
         }
-        index.bounds.add(entries);
+        index.bounds.add(entries.own);
+        index.ordered.iter_mut().for_each(|ordered| ordered.add(std::mem::take(&mut entries.ordered)));
         Ok(())
     }
 
@@ -385,36 +267,42 @@ impl Search {
         &mut self,
         stored: &mut Side,
         (index, targets): (&mut Index, Vec<Target>),
-        to: &mut Vec<Entry>,
+        to: &mut Entries,
     ) -> Result<()> {
         let rows = self.decoded.finish()?;
         self.decoded.store_matches(stored, &rows.matches)?;
         let rows = ChangeBatch::new(targets.len(), rows.columns)?;
+        if self.condition.has_operands() {
+            let to = if self.has_branches() { &mut to.ordered } else { &mut to.own };
+            let bounds = bounds_of(&self.condition.operands_for(self.side, self.side, &rows));
+            for entry in targets.iter().enumerate().filter_map(|(row, target)| Some((bounds(row)?, *target)))
+            {
+                to.extend(Some(entry).filter(|entry| to.last() != Some(entry)));
+            }
+        }
         if self.has_branches() {
+            if self.condition.has_operands() {
+                index.ordered.get_or_insert_default();
+            }
             let mut points = Points::new(&*self.condition, self.side, &rows, &self.hasher);
             for (row, target) in targets.into_iter().enumerate() {
                 index.sought = index.sought | points.anchors([row]);
                 index.text_bytes += points.text_bytes(row);
-                points.visit(row, index.anchors, |range| to.push((range, target)));
+                points.visit(row, index.anchors, |range| to.own.push((range, target)));
                 if row % 64 == 63 {
                     self.spill_excess(index, to)?;
                 }
             }
-            return self.spill_excess(index, to);
-        }
-        let bounds = bounds_of(&self.condition.operands_for(self.side, self.side, &rows));
-        for entry in targets.into_iter().enumerate().filter_map(|(row, target)| Some((bounds(row)?, target)))
-        {
-            to.extend(Some(entry).filter(|entry| to.last() != Some(entry)));
         }
         self.spill_excess(index, to)
     }
 
     /// Moves an index and its new entries to disk, if the lease has no room for those.
-    fn spill_excess(&mut self, index: &mut Index, entries: &mut Vec<Entry>) -> Result<()> {
-        let (new, known) = (ROW_BYTES * entries.len(), self.bytes + index.bytes());
+    fn spill_excess(&mut self, index: &mut Index, entries: &mut Entries) -> Result<()> {
+        let (new, known) =
+            (ROW_BYTES * (entries.own.len() + entries.ordered.len()), self.bytes + index.bytes());
         if new > BYTES_MIN / 2 && known + new > self.allowance(known + new) {
-            index.bounds.spill(std::mem::take(entries), &self.disk)?;
+            index.spill(std::mem::take(entries), &self.disk)?;
         }
         Ok(())
     }
@@ -424,80 +312,4 @@ impl Search {
 fn hash_of(hasher: &DefaultHashBuilder, row: &[u8]) -> u32 {
     // Tests make collisions common.
     (hasher.hash_one(row) as u32 & if cfg!(test) { 0x8200_0006 } else { u32::MAX }) | 1
-}
-
-/// Divides the new end of a log into spans.
-fn add_spans(index: &mut Index, log: &[u8]) {
-    let (from, mut start) = (index.log_end as usize, None);
-    for at in entries(&log[from..]).map(|entry| from + entry.place.start) {
-        if start.is_none_or(|start| at - start >= SMALL_LOG_BYTES / 4) {
-            start = Some(at);
-            index.blocks.insert(at as u32);
-            index.written.insert(at as u32);
-        }
-    }
-    index.log_end = log.len() as u32;
-}
-
-/// A row gets its changes in their order, which keeps its match count right.
-fn find(
-    index: &mut Index,
-    list: Place,
-    (changes, wanted): (&[Change], Wanted),
-    limits: &mut RowLimits,
-) -> Result<Visits> {
-    let (mut pairs, mut found, mut done) = (Vec::<(Target, u32)>::new(), Vec::new(), 0);
-    let (mut taken, mut cut, mut counts) = (Vec::new(), Vec::new(), HashMap::<Target, usize>::new());
-    let enough =
-        if let Wanted::Few(enough) | Wanted::FewOfStored(enough) = wanted { enough } else { usize::MAX };
-    // With more entries than this, comparing all rows is cheaper.
-    let most = index.blocks.len().max(index.rows / 8);
-    let mut own = Vec::new();
-    while pairs.len() < VISITS_MAX && done < changes.len() {
-        let (mut has_more, is_narrowed) =
-            (false, changes[done].rows().all(|row| limits.add(row, index, &mut own)));
-        for limits in own.drain(..).filter(|_| is_narrowed) {
-            if let Wanted::FewOfStored(_) = wanted {
-                index.bounds.take(limits, &mut taken, |target| {
-                    found.push(target);
-                    *counts.entry(target).and_modify(|count| *count += 1).or_insert(1) >= enough
-                })?;
-            } else {
-                let end = most.min(found.len().saturating_add(enough));
-                has_more |= index.bounds.find(limits, &mut found, end)?.is_break();
-            }
-        }
-        if has_more && found.len() < most {
-            cut.push(changes[done]);
-        } else if has_more || !is_narrowed {
-            found.clear();
-            found.extend(index.blocks.iter().map(|block| [*block, WHOLE]));
-        }
-        pairs.extend(found.drain(..).map(|target| (target, done as u32)));
-        done += 1;
-    }
-    let more = enough.saturating_mul(FOUND_GROWTH);
-    let again = match taken.is_empty() {
-        true => (Wanted::Few(more), cut),
-        false => (Wanted::Unmatched(more, taken), changes[..done].into()),
-    };
-    let next = [again, (wanted, changes[done..].into())]
-        .into_iter()
-        .filter(|(_, changes)| !changes.is_empty())
-        .collect();
-    pairs.sort_unstable();
-    pairs.dedup();
-    let visit = |pairs: &[(Target, u32)]| {
-        let ([block, first], _) = pairs[0];
-        let (mut hashes, mut numbers): (Vec<_>, Vec<_>) =
-            pairs.iter().map(|([_, hash], at)| (*hash, *at)).unzip();
-        if first == WHOLE {
-            hashes.clear();
-            numbers.sort_unstable();
-            numbers.dedup();
-        }
-        (index.place(list, block), numbers.iter().map(|at| changes[*at as usize]).collect(), hashes)
-    };
-    let blocks = pairs.chunk_by(|one, next| one.0[0] == next.0[0]).map(visit).collect();
-    Ok(Visits { blocks, next })
 }

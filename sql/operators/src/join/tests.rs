@@ -95,6 +95,40 @@ impl Condition for Either {
     }
 }
 
+fn is_near_with_a_digit(left: i64, right: i64) -> bool {
+    is_near(left, right) && shares_a_digit(left, right)
+}
+
+/// Both conditions, with the inequalities of one and the branches of the other. The first counts the pairs.
+#[derive(Debug, Default)]
+struct Both(Near, Either);
+
+impl Condition for Both {
+    fn reads(&self, column: usize) -> bool {
+        self.0.reads(column)
+    }
+
+    fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer> {
+        Ok(&self.0.test(pairs, now_ms)? & &self.1.test(pairs, now_ms)?)
+    }
+
+    fn has_operands(&self) -> bool {
+        true
+    }
+
+    fn operands(&self, side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
+        self.0.operands(side, rows)
+    }
+
+    fn branch_count(&self) -> usize {
+        self.1.branch_count()
+    }
+
+    fn branch(&self, number: usize, side: usize, rows: &ChangeBatch) -> Option<Branch> {
+        self.1.branch(number, side, rows)
+    }
+}
+
 fn join(outer: [bool; 2], retracts: [bool; 2], on: Option<fn(i64, i64) -> bool>) -> StreamingJoin {
     let (types, condition) =
         ([vec![Type::BigInt; 3], vec![Type::BigInt; 3]], on.map(|on| Arc::new(On(on)) as _));
@@ -190,7 +224,10 @@ fn a_search_finds_the_partners_of_any_changes() {
     for seed in 0..72 {
         let (random, outer) = (&mut Random(seed as u64), OUTERS[seed % 4]);
         let (condition, on): (Arc<dyn Condition>, fn(i64, i64) -> bool) = match seed {
-            ..48 => (Arc::new(Near(0.into(), Some(7))), is_near),
+            ..32 => (Arc::new(Near(0.into(), Some(7))), is_near),
+            32..52 => {
+                (Arc::new(Both(Near(0.into(), Some(7)), Either(0.into(), Some(9)))), is_near_with_a_digit)
+            }
             _ => (Arc::new(Either(0.into(), Some(7))), shares_a_digit),
         };
         let (retracts, values) = ([0; 2].map(|_| random.below(3) > 0), [20, 300, 3000][random.below(3)]);
@@ -254,6 +291,21 @@ fn a_change_meets_only_the_rows_that_share_the_keys_of_a_branch() {
         rows.chunks(50).for_each(|rows| (0..2).for_each(|side| drop(driven.push(side, rows))));
         let compared = either.0.load(Ordering::Relaxed);
         assert!(compared < 1000 * 1000 / 20, "{kind:?} {compared}");
+    }
+}
+
+#[test]
+fn a_change_takes_the_narrower_of_an_inequality_and_the_branches() {
+    // All values share their last digits, or no operands can be computed.
+    for (step, bad) in [(100, None), (101, Some(0))] {
+        let both = Arc::new(Both(Near(0.into(), bad), Either::default()));
+        let mut spec = join([true, false], [false; 2], None);
+        spec.shape.condition = Some(both.clone());
+        let mut driven = Driven::new(spec, BACKENDS[0], Ttl::default());
+        let rows = Vec::from_iter((0..1000).map(|at| format!("+I 1 0 {}", step * at)));
+        rows.chunks(50).for_each(|rows| (0..2).for_each(|side| drop(driven.push(side, rows))));
+        let compared = both.0.0.load(Ordering::Relaxed);
+        assert!(compared < 1000 * 1000 / 20, "{step} {compared}");
     }
 }
 

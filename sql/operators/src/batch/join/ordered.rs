@@ -15,6 +15,8 @@ use crate::row::Values;
 const FANOUT_BITS: usize = 4;
 /// Smaller keys are quicker to test row by row.
 pub const GROUP_ROWS_MIN: u32 = if cfg!(test) { 2 } else { 32 };
+/// Testing so many pairs costs less than a search inside of a text.
+pub const FEW_CANDIDATES: usize = if cfg!(test) { 2 } else { 24 };
 /// The `high` of a row that is no candidate. No value is as small.
 const NEVER: i128 = i128::MIN;
 

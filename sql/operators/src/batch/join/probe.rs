@@ -11,7 +11,7 @@ use flott_schema::Result;
 
 use super::index::{Found, positions};
 use super::ordered::Ordered;
-use super::ordered::{Limits, limits_of};
+use super::ordered::{FEW_CANDIDATES, Limits, limits_of};
 use super::output::{Output, Rows, sides};
 use super::points::PointIndex;
 use super::store::ROWS_MAX;
@@ -22,8 +22,6 @@ use crate::join::branches::Points;
 const PAIRS_BYTES_MAX: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
 /// How many rows ahead the range of a key is prefetched.
 const AHEAD: usize = 16;
-/// Testing so many pairs costs less than a search inside of a text.
-const FEW_CANDIDATES: usize = if cfg!(test) { 2 } else { 24 };
 /// A row that needs one partner and has more candidates looks through its whole group, and stops at the first.
 const FIRST_CANDIDATES_MAX: usize = if cfg!(test) { 3 } else { 256 };
 
