@@ -54,6 +54,22 @@ fn an_error_that_lasts_fails_its_job() {
     }
 }
 
+/// Only after an edit can a retraction be that of a row which has never failed.
+#[test]
+fn an_old_row_may_differ_from_its_row_or_come_before_it() {
+    let (created, deleted) =
+        (r#"{"op":"c","after":{"x":0,"s":"a"}}"#, r#"{"op":"d","before":{"x":0,"s":"b"}}"#);
+    for changes in [[created, deleted], [deleted, created]] {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("1.json"), changes.join("\n")).unwrap();
+        let table = format!(
+            "CREATE TABLE c (x INT, s STRING) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json');",
+            folder.path().display()
+        );
+        assert_eq!(STREAMING.table(&table, "SELECT s, 10 / x AS q FROM c").unwrap(), ["s STRING | q INT"]);
+    }
+}
+
 #[test]
 fn a_padded_row_violates_not_null_only_if_it_stays() {
     for columns in ["id BIGINT, name STRING NOT NULL", "id BIGINT, name STRING PRIMARY KEY NOT ENFORCED"] {

@@ -340,3 +340,18 @@ fn an_old_row_does_not_hide_the_error_of_a_new_one() {
         if said.contains("that is an old row") { Ok(()) } else { Err(format!("{rest}: {said}")) }
     });
 }
+
+#[test]
+fn an_edit_is_remembered_for_the_rows_from_before_it() {
+    // The row of the first id goes with the id 390, and an equal error comes in its place.
+    let script = |rate, zero: &str| {
+        let insert = format!(
+            "INSERT INTO extra SELECT 0, {zero}, SUM(id) FROM t WHERE id IN (1, 390) GROUP BY MOD(id, 389);"
+        );
+        tables(rate) + &set_of(&format!("{SUMS} {insert}"))
+    };
+    let (first, edited) = (Killed::when(&script(20, "MIN(id / 1000)"), |_| true), "7 / MIN(id / 1000)");
+    let recovery = format!("SET 'execution.state-recovery.path' = '{}';", first.path);
+    let output = Killed::when(&(recovery + &script(20, edited)), |_| true).restore(&script(FAST, edited));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("that is an old row"), "{output:?}");
+}
