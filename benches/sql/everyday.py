@@ -38,6 +38,9 @@ AS_OF = f"SELECT a.k, b.n FROM {PAIRS} WHERE b.ts = (SELECT MAX(ts) FROM t1 c WH
 OWN_TOTAL = "SELECT a.n, total FROM t0 a JOIN (SELECT k, {} AS total FROM t0 GROUP BY k) b ON a.k = b.k"
 OF_DAYS = """SELECT k, (SELECT n FROM t1 b WHERE a.k = b.k AND CAST(b.ts AS DATE) <= a.ts ORDER BY b.ts DESC LIMIT 1) AS n
     FROM t0 a"""
+SPANS = list(enumerate(["'1' HOUR", "'1' DAY", "'7' DAY"]))
+FEATURES = f"""SELECT a.ts, {", ".join(f"SUM(CASE WHEN b.ts > a.ts - INTERVAL {span} THEN b.n ELSE 0 END) AS s{at}" for at, span in SPANS)}
+    FROM {PAIRS} AND b.ts <= a.ts GROUP BY a.ts"""
 TIED = f"""SELECT s, n FROM (SELECT a.s, b.n, RANK() OVER (PARTITION BY a.ts ORDER BY b.ts DESC) AS place
     FROM {PAIRS} AND b.ts <= a.ts) WHERE place = 1"""
 WATCHED = "SELECT a.n, b.k FROM t0 a LEFT JOIN t1 b ON 'paid for ' || a.s || ', thanks' LIKE '%' || b.s || ',%'"
@@ -255,10 +258,14 @@ QUERIES = [
     ("ledger: a running balance with a tie-breaker", "hot", balance("b.ts < a.ts OR b.ts = a.ts AND b.n <= a.n")),
     ("ledger: a sum of the year to date", "hot", balance("b.ts BETWEEN FLOOR(a.ts TO YEAR) AND a.ts")),
     ("ledger: a sum of the last three months, in batch mode", "batch", balance("b.ts > a.ts - INTERVAL '3' MONTH AND b.ts <= a.ts")),
+    ("ledger: that sum on a stream", "hot", balance("b.ts > a.ts - INTERVAL '3' MONTH AND b.ts <= a.ts")),
+    ("ledger: a sum of the earlier rows of others, in batch mode", "batch", balance("b.ts <= a.ts AND b.s <> a.s")),
+    ("ledger: sums of the last hour, day and week, in batch mode", "batch", FEATURES),
     ("ledger: an as-of join by `RANK()`", "hot", TIED),
     ("words: a left join of texts with the words in them", "even", WATCHED),
-    ("words: the same of changes", "changes", WATCHED),
-    ("words: the same in batch mode", "batch", WATCHED),
+    ("words: the same beside a narrow inequality", "even", f"{WATCHED} AND b.n < 3 - a.n"),
+    ("words: the first join of changes", "changes", WATCHED),
+    ("words: that join in batch mode", "batch", WATCHED),
     (
         "growing: a pattern of three steps whose last never comes",
         "hot",

@@ -26,4 +26,4 @@ pub use bind::{Scope, bind};
 pub use expr::{Expr, ExprKind, Literal};
 pub use functions::{function_names, function_of_class};
 pub use program::Program;
-pub use typing::{common_type, is_assignable};
+pub use typing::{common_type, has_map, is_assignable};

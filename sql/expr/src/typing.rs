@@ -129,3 +129,12 @@ pub(crate) fn unify<'a>(exprs: impl IntoIterator<Item = &'a mut Expr>) -> Option
     exprs.into_iter().try_for_each(|expr| coerce(expr, &ty))?;
     Some(ty)
 }
+
+/// Equal maps may hold their entries in different orders.
+pub fn has_map(ty: &Type) -> bool {
+    match ty {
+        Type::Array(item) => has_map(item),
+        Type::Row(fields) => fields.iter().any(|field| has_map(&field.ty)),
+        _ => matches!(ty, Type::Map(..)),
+    }
+}

@@ -41,6 +41,7 @@ fn a_total_of_the_last_months_is_two_passes() {
     let mut queries = Vec::new();
     for on in [
         "b.s = a.s AND b.d > a.d - INTERVAL '3' MONTH AND b.d <= a.d",
+        "b.s = a.s AND b.d >= a.d AND b.d < a.d + INTERVAL '2' MONTH",
         "b.d >= a.d + INTERVAL '1' MONTH AND b.d < a.d + INTERVAL '1' YEAR",
         "b.x BETWEEN TRY_CAST(LEFT(CAST(a.x AS STRING), 1) AS INT) AND MOD(a.x, 5)",
     ] {
@@ -49,6 +50,46 @@ fn a_total_of_the_last_months_is_two_passes() {
         queries.push(format!("SELECT a.id, COUNT(*), SUM(b.m), AVG(b.x), SUM(b.x) FILTER (WHERE b.x > 5) FROM {t} a LEFT JOIN {u} b ON {on} GROUP BY a.id"));
     }
     check(&queries, "Over(", &[&BATCH]);
+    let own = queries[..4].iter().map(|query| query.replace("FROM u)", "FROM t)"));
+    check(&Vec::from_iter(own), "Over(", &[&STREAMING, &FOUR_TASKS]);
+}
+
+#[test]
+fn a_total_of_the_earlier_rows_with_another_value_is_two_passes() {
+    let mut queries = Vec::new();
+    for on in [
+        "b.k = a.k AND b.ts <= a.ts AND b.id <> a.id",
+        "a.x <> b.x AND b.ts BETWEEN a.ts - INTERVAL '2' SECOND AND a.ts",
+        "b.s <> a.s AND (b.k < a.k OR b.k = a.k AND b.x < a.x)",
+    ] {
+        queries.push(format!("SELECT id, (SELECT COUNT(*) FROM t b WHERE {on}) FROM t a"));
+        queries.push(format!(
+            "SELECT a.id, COUNT(*), SUM(b.m), AVG(b.x) FROM t a LEFT JOIN u b ON {on} GROUP BY a.id"
+        ));
+    }
+    check(&queries, "Over(", &[&BATCH]);
+}
+
+#[test]
+fn aggregates_of_several_ranges_make_no_pairs() {
+    let within = |seconds: u32| format!("b.ts > a.ts - INTERVAL '{seconds}' SECOND");
+    let (near, far) = (within(2), within(5));
+    let queries = [
+        format!(
+            "SELECT a.id, SUM(CASE WHEN {near} THEN b.m END), COUNT(CASE WHEN {near} AND b.x > 0 THEN 1 END), MAX(b.x) FILTER (WHERE {far}),
+               SUM(CASE WHEN {far} THEN b.m ELSE 0 END), SUM(CASE WHEN {near} THEN 1 ELSE 0 END), AVG(b.x), COUNT(*)
+             FROM t a LEFT JOIN u b ON a.s = b.s AND b.ts <= a.ts AND {} GROUP BY a.id",
+            within(7)
+        ),
+        "SELECT a.k, SUM(CASE WHEN b.ts <= a.ts THEN b.x ELSE 0 END), MIN(CASE WHEN b.x > a.x THEN b.m END)
+         FROM t a JOIN u b ON a.s = b.s GROUP BY a.k"
+            .into(),
+        "SELECT a.id, SUM(IF(b.id = a.id + 9 OR b.x IS NULL, 1, 0)), SUM(CASE WHEN b.x < a.x THEN b.x ELSE 1 END), COUNT(*) FILTER (WHERE b.x < a.x)
+         FROM u b RIGHT JOIN t a ON a.k = b.k GROUP BY a.id"
+            .into(),
+    ];
+    check(&queries[..2], "Over(", &[&BATCH]);
+    check(&queries[2..], "", &[&BATCH]);
 }
 
 #[test]

@@ -15,12 +15,12 @@ use arrow_select::interleave::interleave;
 use flott_schema::Error;
 use flott_types::{Column, Type};
 
-use super::comparisons::has_map;
 use super::json::document::sort_positions;
 use super::{Function, form, function};
 use crate::bind::forms;
 use crate::columns::broadcast;
 use crate::kernel::{Call, Cell, Output};
+use crate::typing::has_map;
 use crate::typing::{coerce, unify};
 use crate::views::{COLUMN_BYTES_MAX, COLUMN_TOO_LARGE, check_length};
 use crate::{Expr, common_type};

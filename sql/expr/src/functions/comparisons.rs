@@ -21,7 +21,7 @@ use crate::branches::merge;
 use crate::columns::{Number, booleans, broadcast, valid_rows, with_nulls};
 use crate::expr::check_size;
 use crate::kernel::{Call, Output, Prepared, pack};
-use crate::typing::{DIGITS_MAX, coerce, digits, is_float, is_time_point, scale, unify};
+use crate::typing::{DIGITS_MAX, coerce, digits, has_map, is_float, is_time_point, scale, unify};
 use crate::views::{INLINE_BYTES, is_inline};
 use crate::{Expr, ExprKind};
 
@@ -106,15 +106,6 @@ fn narrow_beside_far_time(args: &mut [Expr]) {
         {
             args[fine] = narrowed;
         }
-    }
-}
-
-/// Equal maps may hold their entries in different orders.
-pub(super) fn has_map(ty: &Type) -> bool {
-    match ty {
-        Type::Array(item) => has_map(item),
-        Type::Row(fields) => fields.iter().any(|field| has_map(&field.ty)),
-        _ => matches!(ty, Type::Map(..)),
     }
 }
 

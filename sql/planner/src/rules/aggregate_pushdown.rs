@@ -326,7 +326,7 @@ fn weighted(call: Aggregate, weight: Expr) -> Option<Aggregate> {
     }
 }
 
-fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
+pub fn push(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let Op::Group { keys, calls } = &rel.op else { return None };
     let suits_streams =
         keeps_all(rel, settings) && (calls.is_empty() || rel.updates && settings.reduces_streams());

@@ -4,6 +4,7 @@ mod aggregate_pushdown;
 mod array_join;
 mod as_of_join;
 mod calendar_keys;
+mod conditional_aggregates;
 pub(crate) mod decorrelation;
 mod false_filter_elimination;
 mod join_elimination;

@@ -6,12 +6,12 @@ use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
 use flott_types::{Column, Type};
 
-use super::{Items, gather, order, pick, rows_of, unify_sought};
+use super::{Items, gather, order, pick, rows_of, unify_sought, with_sorted_maps};
 use crate::Expr;
-use crate::functions::comparisons::has_map;
 use crate::functions::json::document::sort_positions;
 use crate::functions::{Function, function};
 use crate::kernel::{Call, Output};
+use crate::typing::has_map;
 use crate::typing::unify;
 
 pub(in crate::functions) const FUNCTIONS: &[Function] = &[
@@ -39,6 +39,8 @@ pub(in crate::functions) const FUNCTIONS: &[Function] = &[
     function("MAP_UNION", "MAP...", |call| merge_maps(call, false)).rule(|args| unify(args)),
     // Equal maps are then equal entry by entry.
     function("$SORT_MAP", "MAP -> SAME", |call| merge_maps(call, true)),
+    // At any depth. Entries with one key all stay.
+    function("$SORT_MAPS", "ANY -> SAME", |call| Ok(with_sorted_maps(&call.columns[0])?)),
 ];
 
 fn map_of_arrays(args: &mut [Expr]) -> Option<Type> {

@@ -1,4 +1,4 @@
-//! Two comparisons that keep a value of the subquery within constant distances of an outer one, as the frame of a `RANGE`.
+//! Comparisons that keep a value of the subquery within constant distances of an outer one, as the frame of a `RANGE`.
 
 use flott_expr::{Expr, ExprKind};
 use flott_table::over::{Extent, Offset, Unit};
@@ -7,6 +7,7 @@ use flott_types::Type;
 use super::outer::{Comparison, Lifted, Outer, mirrored};
 use crate::exprs::{ExprExt, fixed_unit_ms, predicate, widens, without_casts};
 use crate::logical::{Op, Rel, of_one_side};
+use crate::settings::Revision;
 
 const DAY_MS: i128 = 86_400_000;
 
@@ -95,13 +96,19 @@ impl Outer<'_> {
         origin(self.rows, probes, true).is_some_and(|probes| origin(&part.rel, rows, false) == Some(probes))
     }
 
-    /// Conditions that are keys, a lower limit and an upper one.
-    pub fn both_ends(&self, conditions: &[Expr]) -> Option<[Comparison; 2]> {
+    /// The conditions other than keys, if all are comparisons. Each has the keys.
+    fn comparisons(&self, conditions: &[Expr]) -> Option<Vec<Comparison>> {
         let (keys, others): (Vec<_>, Vec<_>) =
             conditions.iter().cloned().partition(|one| self.key(one).is_some());
-        let with = |other: &Expr| self.only_comparison(&[&keys[..], std::slice::from_ref(other)].concat());
-        let [one, other] = &others[..] else { return None };
-        let mut both = [with(one)?, with(other)?];
+        others
+            .iter()
+            .map(|other| self.only_comparison(&[&keys[..], std::slice::from_ref(other)].concat()))
+            .collect()
+    }
+
+    /// Conditions that are keys, a lower limit and an upper one.
+    pub fn both_ends(&self, conditions: &[Expr]) -> Option<[Comparison; 2]> {
+        let mut both = <[Comparison; 2]>::try_from(self.comparisons(conditions)?).ok()?;
         both.sort_by_key(|comparison| comparison.name.starts_with('<'));
         matches!(both.each_ref().map(|comparison| comparison.name), [">" | ">=", "<" | "<="]).then_some(both)
     }
@@ -109,19 +116,26 @@ impl Outer<'_> {
     /// The upper comparison without its constants, which gives the ascending order, and the frame.
     pub fn band(&self, conditions: &[Expr]) -> Option<(Comparison, Extent)> {
         let plain = conditions.iter().flat_map(|one| of_times(one).unwrap_or_else(|| vec![one.clone()]));
-        let both = self.both_ends(&Vec::from_iter(plain))?;
-        let [low, high] = both.each_ref().map(|Comparison { inner, outer, .. }| {
+        let limits = self.comparisons(&Vec::from_iter(plain))?;
+        (limits.len() == 2 || self.settings.revision >= Revision::SUBTRACTS_TOTALS).then_some(())?;
+        let (mut values, mut starts, mut ends) = (None, Vec::new(), Vec::new());
+        for Comparison { name, inner, outer, .. } in &limits {
             let ((inner, own), (outer, other)) = (shifted(inner), shifted(outer));
-            ([inner.clone(), outer.clone()], other - own)
-        });
-        let (start, end) =
-            (low.1 + i128::from(both[0].name == ">"), high.1 - i128::from(both[1].name == "<"));
-        let ty = &low.0[0].ty;
+            (*values.get_or_insert([inner, outer]) == [inner, outer]).then_some(())?;
+            match *name {
+                ">" | ">=" => starts.push(other - own + i128::from(*name == ">")),
+                "<" | "<=" => ends.push(other - own - i128::from(*name == "<")),
+                _ => return None,
+            }
+        }
+        let (start, end, values) =
+            (starts.into_iter().max()?, ends.into_iter().min()?, values?.map(Expr::clone));
+        let ty = &values[0].ty;
         let has_steps =
             ty.is_integer() || matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
-        (has_steps && low.0 == high.0 && start <= end).then_some(())?;
-        let [_, mut comparison] = both;
-        [comparison.inner, comparison.outer] = low.0;
+        (has_steps && start <= end).then_some(())?;
+        let mut comparison = limits.into_iter().find(|limit| limit.name.starts_with('<'))?;
+        [comparison.inner, comparison.outer] = values;
         Some((
             comparison,
             Extent { unit: Unit::Integers, start: Some(Offset(start)), end: Some(Offset(end)) },
