@@ -67,13 +67,7 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
         for link in &links {
             let rows = if link.rows > 0 { format!(", about {} rows", link.rows) } else { String::new() };
             _ = writeln!(review.tables, "-- {} to {name}{rows}", link.source.name);
-            let left_out = link.source.left_out.iter().map(|column| {
-                format!(
-                    "table '{}': '{column}' is not copied, since the log lacks generated columns",
-                    link.source.name
-                )
-            });
-            review.warnings.extend(left_out);
+            review.warnings.extend(link.warnings());
         }
         review
             .obstacles
@@ -103,6 +97,7 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
                         .into_iter()
                         .chain(steps.misfits)
                         .chain(unwritten)
+                        .chain(steps.warnings)
                         .map(|loss| format!("target '{name}': {loss}")),
                 );
             }

@@ -296,3 +296,24 @@ fn a_table_that_is_replaced_while_the_job_reads_the_catalog_keeps_no_old_row() {
     session.try_rows(swap).unwrap();
     pipeline.await_rows("t", "id", &[2, 4]);
 }
+
+#[test]
+fn a_new_filter_removes_its_rows_from_a_target_that_keeps_rows() {
+    let Some(mut pipeline) = started("") else { return };
+    pipeline.source.run("TRUNCATE t; INSERT INTO t VALUES (2, 0, 0), (3, 1, 1)");
+    pipeline.await_rows("t", "id", &[1, 2, 3]);
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    pipeline.write("transform:\n- source-table: \\.*.t\n  filter: a > 0");
+    pipeline.start();
+    pipeline.await_rows("t", "id", &[1, 3]);
+}
+
+#[test]
+fn a_further_unique_key_and_a_new_generated_column_get_warnings() {
+    let Some(pipeline) = started("") else { return };
+    pipeline.target.database().run(&format!("CREATE UNIQUE INDEX ON {}.t (a)", pipeline.target.name()));
+    pipeline.source.run("ALTER TABLE t DROP b, ADD b INT GENERATED ALWAYS AS (a + 1) STORED");
+    pipeline.wait_for("'b' is not copied, since the log lacks generated columns");
+    pipeline.wait_for("its unique key (a) stops the job");
+}

@@ -97,3 +97,49 @@ fn a_renamed_label_within_a_range_is_followed() {
     source.run("ALTER TYPE mood RENAME VALUE 'a' TO 'z'");
     pipeline.await_equal("t");
 }
+
+#[test]
+fn by_default_a_migrated_column_keeps_a_type_or_says_why_not() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run(
+        r"CREATE TABLE t (id INT PRIMARY KEY, a date, b timestamp, c json, d numeric(9, 2), e text, f text);
+          INSERT INTO t VALUES (1, '2020-01-02', '2020-01-02 03:04', '[1]', 1.5, 'a\b', '7')",
+    );
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run(
+        r"ALTER TABLE t ALTER a TYPE timestamp, ALTER b TYPE timestamptz, ALTER c TYPE jsonb, ALTER d TYPE numeric,
+            ALTER e TYPE bytea USING convert_to(e, 'UTF8'), ALTER f TYPE int USING f::int;
+          INSERT INTO t (id, d, e) VALUES (2, 0.12345, '\xff00fe')",
+    );
+    pipeline.await_rows("t", "encode(e, 'hex')", &["615c62", "ff00fe"]);
+    pipeline.await_equal("t");
+    pipeline.await_rows(
+        "t",
+        "pg_typeof(a), pg_typeof(b), pg_typeof(c), pg_typeof(d), pg_typeof(f)",
+        &["timestamp without time zone|timestamp with time zone|jsonb|numeric|text"; 2],
+    );
+    pipeline.wait_for("'f' is text, to hold both its old values and those of integer");
+    pipeline.kill();
+    target.database().run(&format!("ALTER TABLE {}.t DROP f", target.name()));
+    pipeline.start();
+    pipeline.await_rows("t", "id, f + 1", &["1|8", "2|NULL"]);
+}
+
+#[test]
+fn text_that_becomes_a_blob_keeps_all_bytes() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, a TEXT, b TIMESTAMP NULL); INSERT INTO t VALUES (1, 'é', '2020-01-02')");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run(
+        "ALTER TABLE t MODIFY a BLOB, MODIFY b DATETIME; INSERT INTO t VALUES (2, x'ff00fe', '2040-01-02')",
+    );
+    pipeline.await_rows(
+        "t",
+        "HEX(a), b + INTERVAL 1 DAY",
+        &["C3A9|2020-01-03 00:00:00", "FF00FE|2040-01-03 00:00:00"],
+    );
+}

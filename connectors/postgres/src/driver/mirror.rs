@@ -16,6 +16,8 @@ use crate::values::Kind;
 const NAME_BYTES_MAX: usize = 63;
 /// Types with a lower oid are the same in all databases.
 const FIRST_OWN_OID: u32 = 10_000;
+/// Each table has them.
+const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
 
 pub fn dialect() -> Arc<dyn Dialect> {
     Arc::new(Postgres)
@@ -80,6 +82,10 @@ impl Dialect for Postgres {
 
     fn stored(&self, field: &Field, _key_parts: usize) -> Result<(Field, Option<&'static str>)> {
         check(&field.name)?;
+        if SYSTEM_COLUMNS.contains(&&*field.name) {
+            return Err(Error::configuration(format!("PostgreSQL has its own column '{}'", field.name))
+                .with_remedy("give it another name with a projection"));
+        }
         let (ty, native) = match field.ty.clone() {
             ty if !field.native.is_empty() => (ty, field.native.clone()),
             ty @ Type::Boolean => (ty, "boolean".into()),
@@ -160,6 +166,10 @@ impl Dialect for Postgres {
             Ddl::DropTable => return Ok(vec![format!("DROP TABLE {table}")]),
             Ddl::Add(field) => format!("ADD COLUMN {}", column(field)),
             Ddl::Rename(old, new) => format!("RENAME COLUMN {} TO {}", quote_name(old), quote_name(new)),
+            // A cast would take the text's backslashes for escapes.
+            Ddl::Retype(Field { name, ty: Type::Bytes, .. }, _) => {
+                format!("ALTER COLUMN {0} TYPE bytea USING convert_to({0}::text, 'UTF8')", quote_name(name))
+            }
             Ddl::Retype(Field { name, native, .. }, _) => {
                 format!("ALTER COLUMN {0} TYPE {native} USING {0}::{native}", quote_name(name))
             }

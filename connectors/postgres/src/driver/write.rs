@@ -434,7 +434,8 @@ fn check(fields: &[Field], rows: &Values<'_>) -> Result<()> {
         let has_nul = |row: &u32| !cells.is_null(*row as usize) && cells.text(*row as usize).contains('\0');
         if field.ty == Type::String && rows.rows.iter().any(has_nul) {
             let name = &field.column.name;
-            return Err(Error::bad_input(format!("column '{name}': PostgreSQL cannot store NUL in text")));
+            return Err(Error::bad_input(format!("column '{name}': PostgreSQL cannot store NUL in text"))
+                .with_remedy("remove it with REPLACE(text, CHR(0), '')"));
         }
     }
     Ok(())

@@ -28,6 +28,9 @@ pub fn table(name: &str, columns: &str) -> SourceTable {
             "bigint" => Type::BigInt,
             "numeric(10,2)" => Type::Decimal(10, 2),
             "date" => Type::Date,
+            "bytea" => Type::Bytes,
+            "timestamp(6) without time zone" => Type::Timestamp(6),
+            "timestamp(6) with time zone" => Type::TimestampLtz(6),
             _ => Type::String,
         };
         SourceColumn {

@@ -17,6 +17,7 @@ use flott_connector_base::mirror::{Layout, Mirror, MirrorClient, Origin};
 use flott_connector_base::retry::{Retry, Stop};
 use flott_connector_base::scan::{Part, QuerySource};
 use flott_connector_base::write::fence::await_lease;
+use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
 use flott_dataflow::notices;
 use flott_schema::sync::lock;
@@ -38,7 +39,7 @@ const LOG_POLL: Duration = Duration::from_millis(20);
 const IDLE: Duration = Duration::from_secs(60);
 
 pub enum Kind {
-    Snapshot(Origin),
+    Snapshot(Origin, Filtered),
     /// Removes the target's rows that none of its sources has.
     Sweep,
 }
@@ -253,6 +254,7 @@ impl Reader {
         let (source, rows_max) = (&*work.sources[0], self.pool.mirror.traits().snapshot_rows);
         let (query, part) =
             (self.query(work, source)?, lock(&work.outcome).parts.as_ref().map(|parts| parts[at].clone()));
+        let filtered = if let Kind::Snapshot(_, filtered) = work.kind { filtered } else { Filtered::Dropped };
         let (mut chunk, mut rows, mut bytes) = (Vec::new(), 0, 0);
         let mut flush = |chunk: &mut Vec<ChangeBatch>, rest: Part| {
             let mut rows =
@@ -270,14 +272,16 @@ impl Reader {
             }
             rows.iter().try_for_each(|rows| self.write(work, rows))?;
             let mut outcome = lock(&work.outcome);
-            outcome.rows += rows.map_or(0, |rows| rows.len() as u64);
+            outcome.rows += rows.map_or(0, |rows| {
+                (0..rows.len()).filter(|row| !is_delete(rows.kinds().get(*row))).count() as u64
+            });
             outcome.parts.iter_mut().for_each(|parts| parts[at].clone_from(&rest));
             Ok(())
         };
         query.read_part(part.unwrap_or_default(), &work.stop, &mut |batch, rest| {
             work.stop.check()?;
             (rows, bytes) = (rows + batch.len(), bytes + size_bytes(&batch));
-            chunk.push(source.keyed(source.apply(&batch, Filtered::Dropped)?, false)?);
+            chunk.push(source.keyed(source.apply(&batch, filtered)?, false)?);
             if rows < rows_max && bytes < CHUNK_BYTES {
                 return Ok(());
             }
@@ -292,7 +296,7 @@ impl Reader {
         let layout = &work.sources[0].layout;
         let (keys, mut origin) = (
             hashes(rows, &layout.key)?,
-            if let Kind::Snapshot(origin) = work.kind { origin } else { Origin::Snapshot },
+            if let Kind::Snapshot(origin, _) = work.kind { origin } else { Origin::Snapshot },
         );
         let written = Retry::default().run(&work.stop, || {
             await_lease(&work.stop)?;

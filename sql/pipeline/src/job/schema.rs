@@ -101,6 +101,7 @@ impl Session<'_> {
         plan.skipped
             .iter()
             .for_each(|one| self.say(format!("table '{}' is not copied: {}", one.name, one.why)));
+        plan.links.iter().flat_map(plan::Link::warnings).for_each(|warning| self.say(warning));
         self.tables.skipped = std::mem::take(&mut plan.skipped);
         if !is_first && self.take_over(&plan) {
             return Ok(false);
@@ -377,6 +378,7 @@ impl Session<'_> {
                 misfits.join(", and ")
             ));
         }
+        outlook.steps.warnings.iter().for_each(|warning| self.say(format!("target '{name}': {warning}")));
         let layout = Arc::new(outlook.steps.layout.clone());
         let mut state =
             state.filter(|_| outlook.comment.is_some() || self.tables.is_stream).cloned().unwrap_or_default();

@@ -12,6 +12,7 @@ use super::readers::{Kind, Work};
 use super::state::Phase;
 use super::supervisor::Session;
 use super::tables::{Link, Tables, now_ms};
+use crate::plan::conversion::Filtered;
 
 /// Of all works together, at about 16 bytes each. Beyond it they start anew from where they are.
 const TOUCHED_KEYS_MAX: usize = 8 << 20;
@@ -94,6 +95,11 @@ impl Session<'_> {
     fn begin_snapshot(&mut self, at: usize) -> Result<()> {
         let (clears, progress) =
             (self.tables.clears(&self.tables.links[at]), self.log.as_ref().map(|_| self.progress.clone()));
+        let target = self.tables.links[at].target;
+        // Nothing else would remove the rows that a new filter refuses. A key that others write to may be theirs.
+        let is_never_swept = self.tables.targets[target].state.keeps_rows
+            && !(self.tables.is_stream || self.tables.are_shared)
+            && self.tables.links.iter().filter(|link| link.target == target).count() == 1;
         let link = &mut self.tables.links[at];
         if link.state.phase == (Phase::Waiting { clears: true })
             && self.tables.targets[link.target].state.keeps_rows
@@ -116,7 +122,17 @@ impl Session<'_> {
         };
         let origin =
             if std::mem::take(&mut link.is_fresh) { Origin::FirstSnapshot } else { Origin::Snapshot };
-        let work = Work::new(Kind::Snapshot(origin), vec![link.conversion.clone()], progress, parts.clone());
+        let filtered = if is_never_swept && link.conversion.has_source_key() && origin == Origin::Snapshot {
+            Filtered::Deleted
+        } else {
+            Filtered::Dropped
+        };
+        let work = Work::new(
+            Kind::Snapshot(origin, filtered),
+            vec![link.conversion.clone()],
+            progress,
+            parts.clone(),
+        );
         (link.state.phase, link.after, link.work) = (Phase::Reading { parts }, None, Some(work.clone()));
         self.readers.begin(work);
         Ok(())

@@ -55,6 +55,11 @@ pub fn retained(rows: ChangeBatch, mut keeps: impl FnMut(usize) -> bool) -> Resu
     if kept.len() == rows.len() { Ok(rows) } else { rows.take(kept) }
 }
 
+/// A column of bytes holds any other value as its text.
+fn cast(expr: Expr, ty: &Type) -> Result<Expr> {
+    if *ty == Type::Bytes && expr.ty != *ty { expr.cast(&Type::String)?.cast(ty) } else { expr.cast(ty) }
+}
+
 impl Conversion {
     pub fn new(
         Link { source, rows, shape, .. }: &Link,
@@ -81,9 +86,7 @@ impl Conversion {
                     columns[own].ty = Type::String;
                     Expr::column(own, Type::String)
                 }
-                Some(expr) => expr
-                    .clone()
-                    .cast(ty)
+                Some(expr) => cast(expr.clone(), ty)
                     .map_err(|error| error.at(format!("column '{name}' of '{}'", source.name)))?,
             };
             outputs.push(
@@ -127,6 +130,11 @@ impl Conversion {
     /// Whether the server sees to it that no two rows have the same key.
     pub fn is_unique(&self) -> bool {
         !self.source.key.is_empty() && self.source.key.iter().all(|at| self.source_key.contains(at))
+    }
+
+    /// Whether the target's key has no other columns than the source's.
+    pub fn has_source_key(&self) -> bool {
+        self.is_unique() && self.source_key.len() == self.source.key.len()
     }
 
     pub fn apply(&self, rows: &ChangeBatch, filtered: Filtered) -> Result<ChangeBatch> {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Wanted;
 use super::drift::{Drift, Retyped};
-use super::types::{grows_exactly, holds, wider};
+use super::types::{grows_exactly, holds, is_same_kind, is_text, wider};
 use crate::definition::{Change, MARK, Policy};
 
 /// What the job has last made of a target. Checkpoints hold it.
@@ -32,6 +32,8 @@ pub struct Steps {
     pub misfits: Vec<String>,
     /// The columns that the target lacks, and does not get.
     pub unwritten: Vec<String>,
+    /// What else the target's owner should know, each with what to do.
+    pub warnings: Vec<String>,
 }
 
 pub struct Evolution<'a> {
@@ -79,8 +81,8 @@ pub fn can_retype(mirror: &dyn Mirror, drift: &Drift) -> bool {
 impl Evolution<'_> {
     pub fn steps(&self, found: Option<Described>) -> Result<Steps> {
         let layout = Layout { name: self.wanted.name.clone(), columns: Vec::new(), key: Vec::new() };
-        let (ddl, reread, losses, misfits, unwritten) = Default::default();
-        let mut steps = Steps { ddl, layout, reread, losses, misfits, unwritten };
+        let (ddl, reread, losses, misfits, unwritten, warnings) = Default::default();
+        let mut steps = Steps { ddl, layout, reread, losses, misfits, unwritten, warnings };
         match found {
             _ if self.mirror.traits().is_stream => self.for_stream(&mut steps),
             Some(found) => self.alter(found, &mut steps)?,
@@ -154,6 +156,12 @@ impl Evolution<'_> {
         self.rename(&mut found, known.as_mut(), steps);
         self.check_key(&found, known.as_ref())?;
         self.check_ids(&found)?;
+        for key in found.keys.iter().filter(|key| !key.is_empty() && !self.has_all_of_key(key)) {
+            steps.warnings.push(format!(
+                "its unique key ({}) stops the job if rows swap their values, or are read again; drop that key",
+                key.join(", ")
+            ));
+        }
         for field in &self.wanted.columns {
             let before =
                 known.as_ref().and_then(|known| known.columns.iter().find(|own| own.name == field.name));
@@ -221,14 +229,15 @@ impl Evolution<'_> {
         self.check_key(found, self.known).and(self.check_ids(found)).is_ok()
     }
 
+    fn has_all_of_key(&self, columns: &[String]) -> bool {
+        self.wanted.key.iter().all(|name| columns.iter().any(|own| self.is_same(own, name)))
+    }
+
     fn check_key(&self, found: &Described, known: Option<&Known>) -> Result<()> {
         let wanted = &self.wanted.key;
         let fits = |key: &Vec<String>| match key.len() {
             0 => known.is_none_or(|known| known.key == *wanted),
-            parts => {
-                parts == wanted.len()
-                    && wanted.iter().all(|name| key.iter().any(|own| self.is_same(own, name)))
-            }
+            parts => parts == wanted.len() && self.has_all_of_key(key),
         };
         if found.keys.iter().any(fits) { Ok(()) } else { Err(self.other_key()) }
     }
@@ -267,8 +276,20 @@ impl Evolution<'_> {
             (&Field { name: field.name.clone(), ..own.clone() }, self.wanted.key.contains(&field.name));
         let widest = |other: &Field| Ok::<_, Error>(self.stored(&wider(own, other))?.0);
         let is_exact = history == History::Changed && self.policy.is_exact();
-        let next = if is_exact { stored.clone() } else { widest(&stored)? };
+        let is_converted = history != History::Same && is_same_kind(own, &stored);
+        let next = if is_exact || is_converted { stored.clone() } else { widest(&stored)? };
         let is_wide_enough = holds(&own.ty, &stored.ty);
+        let is_untyped = |field: &Field| is_text(field) || field.ty == Type::Bytes;
+        let loses_type = own.native != stored.native && is_untyped(&next) && !is_untyped(&stored);
+        if loses_type
+            && (history == History::Changed || next.native != own.native)
+            && self.policy.allows(Change::AlterColumnType)
+        {
+            steps.warnings.push(format!(
+                "'{}' is {}, to hold both its old values and those of {}; to get that type, drop the column in the target and restart the job",
+                own.name, next.native, stored.native
+            ));
+        }
         if own.native == stored.native {
             self.write(field, &stored, steps);
         } else if is_wide_enough && history == History::Same
@@ -287,8 +308,9 @@ impl Evolution<'_> {
         } else {
             self.write(field, &next, steps);
             // A cast could fail at values that the source has replaced by now.
-            let is_in_place =
-                is_key || widest(&next)?.native == next.native && self.mirror.retypes(&own.ty, &next.ty);
+            let is_in_place = is_key
+                || (is_converted || widest(&next)?.native == next.native)
+                    && self.mirror.retypes(&own.ty, &next.ty);
             if !is_in_place || !grows_exactly(own, &next.ty) {
                 steps.reread = Some(format!("the target's '{}' becomes {}", own.name, next.native));
             }

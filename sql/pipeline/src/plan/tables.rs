@@ -28,6 +28,15 @@ pub struct Link {
     pub is_shard: bool,
 }
 
+impl Link {
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let SourceTable { name, left_out, .. } = &*self.source;
+        left_out.iter().map(move |column| {
+            format!("table '{name}': '{column}' is not copied, since the log lacks generated columns")
+        })
+    }
+}
+
 /// What a target is to hold.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Wanted {

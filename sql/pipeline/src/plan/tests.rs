@@ -80,6 +80,29 @@ fn lenient_columns_only_grow_and_evolving_ones_follow() {
 }
 
 #[test]
+fn a_lenient_column_becomes_text_only_if_no_other_type_serves() {
+    let (local, instant) = ("timestamp(6) without time zone", "timestamp(6) with time zone");
+    for (old, new, expected) in [
+        ("date", local, local),
+        ("date", instant, instant),
+        (local, "date", ""),
+        (local, instant, instant),
+        (instant, local, local),
+        ("json", "jsonb", "jsonb"),
+        ("bigint", "numeric", "numeric"),
+        ("numeric", "numeric(10,2)", ""),
+        ("numeric(10,2)", "numeric(50,2)", "numeric(50,2)"),
+        ("numeric(10,2)", "numeric(50,1)", "text"),
+        ("text", "bytea", "bytea"),
+        ("bytea", "text", "text"),
+        ("bytea", "integer", ""),
+    ] {
+        let (ddl, _) = steps("", &format!("id integer, a {old}"), &format!("id integer, a {new}"));
+        assert_eq!(ddl.trim_start_matches("retype a "), expected, "{old} to {new}");
+    }
+}
+
+#[test]
 fn only_changes_that_keep_all_values_spare_a_second_read() {
     let old = table("s.t", "id integer, a integer");
     let rereads = |columns: &str, change: fn(&mut SourceTable)| {

@@ -17,7 +17,22 @@ fn digits(ty: &Type) -> Option<(u8, u8)> {
     })
 }
 
-/// The narrowest type that loses no value of either; at worst text.
+/// As [`digits`], also of the numbers that have too many for a `DECIMAL`.
+fn native_digits(field: &Field) -> Option<(u32, u32)> {
+    if field.ty != Type::String {
+        return digits(&field.ty).map(|(whole, scale)| (whole.into(), scale.into()));
+    }
+    match field.native.strip_prefix("numeric").or(field.native.strip_prefix("decimal"))? {
+        "" => Some((u32::MAX, u32::MAX)),
+        size => {
+            let (all, scale) = size.strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
+            let scale = scale.parse().ok()?;
+            Some((all.parse::<u32>().ok()?.checked_sub(scale)?, scale))
+        }
+    }
+}
+
+/// The narrowest type that loses no value of either; at worst text, or bytes.
 pub fn wider_type(one: &Type, other: &Type) -> Type {
     match (one, other, digits(one).zip(digits(other))) {
         _ if one == other => one.clone(),
@@ -36,8 +51,35 @@ pub fn wider_type(one: &Type, other: &Type) -> Type {
         | (Type::TinyInt | Type::SmallInt | Type::Int, Type::Float | Type::Double, _) => Type::Double,
         (Type::Timestamp(own), Type::Timestamp(others), _) => Type::Timestamp(*own.max(others)),
         (Type::TimestampLtz(own), Type::TimestampLtz(others), _) => Type::TimestampLtz(*own.max(others)),
+        (Type::Date, time @ Type::Timestamp(_), _) | (time @ Type::Timestamp(_), Type::Date, _) => {
+            time.clone()
+        }
+        (Type::Bytes, ..) | (_, Type::Bytes, _) => Type::Bytes,
         _ => Type::String,
     }
+}
+
+/// Whether a migration from `old` to `new` gives the same values another form. A copy's column then gets it too.
+pub fn is_same_kind(old: &Field, new: &Field) -> bool {
+    let is_json = |field: &Field| matches!(&*field.native, "json" | "jsonb");
+    match (&old.ty, &new.ty) {
+        // MySQL's `TIMESTAMP` ends in 2038.
+        (_, Type::TimestampLtz(_))
+            if new.native.starts_with("timestamp") && !new.native.ends_with("zone") =>
+        {
+            false
+        }
+        (Type::Timestamp(before), Type::TimestampLtz(after))
+        | (Type::TimestampLtz(before), Type::Timestamp(after)) => before <= after,
+        (Type::Date, Type::TimestampLtz(_)) => true,
+        (Type::Bytes, Type::String) => is_text(new),
+        _ => is_json(old) && is_json(new),
+    }
+}
+
+/// Whether its native type is one for any text, unlike `uuid` or `json`.
+pub fn is_text(field: &Field) -> bool {
+    field.ty == Type::String && ["char", "text", "String"].iter().any(|word| field.native.contains(word))
 }
 
 pub fn holds(wide: &Type, narrow: &Type) -> bool {
@@ -53,10 +95,8 @@ pub fn keeps_text(from: &Type, to: &Type) -> bool {
 pub fn grows_exactly(from: &Field, to: &Type) -> bool {
     match to {
         // The cast of an `inet` to text adds its mask.
-        Type::String => {
-            from.ty == *to && ["char", "text", "String"].iter().any(|word| from.native.contains(word))
-        }
-        Type::Timestamp(_) | Type::TimestampLtz(_) => holds(to, &from.ty),
+        Type::String => is_text(from),
+        Type::Timestamp(_) | Type::TimestampLtz(_) => holds(to, &from.ty) && from.ty != Type::Date,
         _ => from.ty == *to || holds(to, &from.ty) && digits(to).is_some(),
     }
 }
@@ -77,10 +117,22 @@ pub fn wider(one: &Field, other: &Field) -> Field {
             && !matches!(ty, Type::String | Type::Bytes)
             && !field.native.contains("unsigned")
     };
+    let is_long_enough = |(long, short): &(&Field, &Field)| {
+        long.ty == Type::String
+            && native_digits(long)
+                .zip(native_digits(short))
+                .is_some_and(|(own, others)| own.0 >= others.0 && own.1 >= others.1)
+    };
+    let number = [(one, other), (other, one)].into_iter().find(is_long_enough).map(|(long, _)| long);
     let native = match bounded(&one.native).zip(bounded(&other.native)) {
         _ if one.native == other.native && one.ty == other.ty => one.native.clone(),
         Some((own, others)) if own.0 == others.0 => if own > others { one } else { other }.native.clone(),
-        _ => [one, other].into_iter().find(serves).map(|field| field.native.clone()).unwrap_or_default(),
+        _ => [one, other]
+            .into_iter()
+            .find(serves)
+            .or(number)
+            .map(|field| field.native.clone())
+            .unwrap_or_default(),
     };
     Field::new(&one.name, ty, native)
 }
