@@ -115,6 +115,10 @@ fn the_first_rank_of_a_join_has_all_the_nearest_partners() {
             "t a LEFT JOIN u b ON a.s = b.s AND b.x BETWEEN MOD(a.x, 3) AND a.x",
             "RANK() OVER (PARTITION BY a.id ORDER BY b.x DESC)",
         ),
+        (
+            "t a LEFT JOIN u b ON a.s = b.s AND COALESCE(b.x, 0) < a.x",
+            "RANK() OVER (PARTITION BY a.id ORDER BY COALESCE(b.x, 0) DESC)",
+        ),
     ];
     let queries = forms.map(|(from, rank)| {
         format!("SELECT * FROM (SELECT a.id, a.k, b.id, b.m, {rank} AS n FROM {from}) WHERE n = 1")

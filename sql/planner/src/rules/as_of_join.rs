@@ -10,7 +10,7 @@ use flott_table::aggregate::Function;
 use super::decorrelation::{any_join, nearest_join};
 use super::properties::{join_below, may_differ, may_update, replace_join_below};
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, columns, is_exact, is_plain_key, predicate, widened_column};
+use crate::exprs::{ExprExt, columns, is_exact, is_plain_key, predicate, rejects_nulls, widened_column};
 use crate::logical::{Aggregate, Analytic, Joining, Op, Order, Rel, limit_in, of_one_side};
 use crate::settings::{PlannerSettings, Revision};
 
@@ -98,7 +98,12 @@ fn below_ties(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     ];
     inputs.rotate_left(side);
     let moved = |expr: &Expr| expr.remap(|at| at + usize::from(at >= outer_columns.end));
-    let keys = on.iter().filter(|one| !matches!(one.as_call(), Some(("<" | "<=" | ">" | ">=", _))));
+    // A row without partners has a value too if the order is like `COALESCE(b.x, 0)`.
+    let has_value = predicate("IS NOT NULL", vec![first.expr.clone()]);
+    let is_of_partner = !outer[1 - side] || rejects_nulls(&has_value, &|_| true);
+    let is_implied =
+        |one: &Expr| is_of_partner && matches!(one.as_call(), Some(("<" | "<=" | ">" | ">=", _)));
+    let keys = on.iter().filter(|one| !is_implied(one));
     let on = keys.map(moved).chain([predicate("=", vec![moved(&first.expr), value])]).collect();
     let joined = Rel::regular_join(inputs, *outer, on).project(all.iter().map(moved).collect());
     replace_join_below(ranked, joined);
