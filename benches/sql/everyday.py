@@ -258,7 +258,6 @@ QUERIES = [
     ("ledger: a running balance with a tie-breaker", "hot", balance("b.ts < a.ts OR b.ts = a.ts AND b.n <= a.n")),
     ("ledger: a sum of the year to date", "hot", balance("b.ts BETWEEN FLOOR(a.ts TO YEAR) AND a.ts")),
     ("ledger: a sum of the last three months, in batch mode", "batch", balance("b.ts > a.ts - INTERVAL '3' MONTH AND b.ts <= a.ts")),
-    ("ledger: that sum on a stream", "hot", balance("b.ts > a.ts - INTERVAL '3' MONTH AND b.ts <= a.ts")),
     ("ledger: a sum of the earlier rows of others, in batch mode", "batch", balance("b.ts <= a.ts AND b.s <> a.s")),
     ("ledger: sums of the last hour, day and week, in batch mode", "batch", FEATURES),
     ("ledger: an as-of join by `RANK()`", "hot", TIED),

@@ -186,8 +186,8 @@ impl Revision {
     pub(crate) const DISTINCT_UNKNOWNS: Revision = Revision(22);
     /// A running total makes no pairs with a tie-breaker, or over a period of the calendar. Nor does an as-of join by `RANK`.
     pub(crate) const SORTS_PERIODS: Revision = Revision(23);
-    /// On streams too, a total of the last months makes no pairs. A band may have more than two limits.
-    pub(crate) const SUBTRACTS_TOTALS: Revision = Revision(24);
+    /// A band may have more than two limits.
+    pub(crate) const NARROWS_BANDS: Revision = Revision(24);
     /// The maps of changes that are found by all their values are sorted.
     pub(crate) const SORTS_MAPS: Revision = Revision(25);
 

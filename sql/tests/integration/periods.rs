@@ -50,8 +50,6 @@ fn a_total_of_the_last_months_is_two_passes() {
         queries.push(format!("SELECT a.id, COUNT(*), SUM(b.m), AVG(b.x), SUM(b.x) FILTER (WHERE b.x > 5) FROM {t} a LEFT JOIN {u} b ON {on} GROUP BY a.id"));
     }
     check(&queries, "Over(", &[&BATCH]);
-    let own = queries[..4].iter().map(|query| query.replace("FROM u)", "FROM t)"));
-    check(&Vec::from_iter(own), "Over(", &[&STREAMING, &FOUR_TASKS]);
 }
 
 #[test]

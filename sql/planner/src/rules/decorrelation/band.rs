@@ -117,7 +117,7 @@ impl Outer<'_> {
     pub fn band(&self, conditions: &[Expr]) -> Option<(Comparison, Extent)> {
         let plain = conditions.iter().flat_map(|one| of_times(one).unwrap_or_else(|| vec![one.clone()]));
         let limits = self.comparisons(&Vec::from_iter(plain))?;
-        (limits.len() == 2 || self.settings.revision >= Revision::SUBTRACTS_TOTALS).then_some(())?;
+        (limits.len() == 2 || self.settings.revision >= Revision::NARROWS_BANDS).then_some(())?;
         let (mut values, mut starts, mut ends) = (None, Vec::new(), Vec::new());
         for Comparison { name, inner, outer, .. } in &limits {
             let ((inner, own), (outer, other)) = (shifted(inner), shifted(outer));

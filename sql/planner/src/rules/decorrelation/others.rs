@@ -6,15 +6,13 @@
 
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
-use flott_table::over::Extent;
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, Outer, equal};
-use super::running::{Pass, Probes};
+use super::running::Probes;
 use crate::exprs::{ExprExt, is_exact, is_plain_key, predicate};
-use crate::logical::{Aggregate, Rel, has_parameter};
+use crate::logical::{Aggregate, Rel};
 use crate::rules::properties::{may_differ, may_multiply};
-use crate::settings::Revision;
 
 /// The first steps of some calls.
 struct Parts<'a> {
@@ -39,24 +37,31 @@ impl<'a> Parts<'a> {
 }
 
 impl Outer<'_> {
-    /// Whether two passes over the part give the same rows, and may cost less than its pairs.
-    fn may_pass_twice(&self, part: &Lifted, calls: &[Aggregate]) -> bool {
-        let read =
-            Vec::from_iter(calls.iter().flat_map(Aggregate::exprs).map(|expr| expr.inline(&part.columns)));
-        self.settings.avoids_pairs()
-            && !may_differ(&part.rel, read.iter().chain(&part.conditions))
-            && may_multiply(&[self.rows.clone(), part.rel.clone()], &self.beside(self.rows, &part.conditions))
-    }
-
-    /// The outer rows, and the results of both passes. `pass` gets the outer rows so far.
-    fn two_passes<T>(
+    /// The outer rows, and the results of a pass over each of both parts. `None` if those may have other rows each time, or
+    /// their pairs cost less.
+    ///
+    /// Only in batch mode. On a stream, a late row would revise one pass before the other, and so show wrong results.
+    fn two_passes(
         &self,
-        both: [T; 2],
-        pass: impl Fn(&Outer, T) -> Option<Lifted>,
+        rel: &Rel,
+        (part, both): (&Lifted, [Lifted; 2]),
+        all: &[Aggregate],
+        kind: Probes,
     ) -> Option<(Rel, Vec<(Expr, Expr)>)> {
+        let read =
+            Vec::from_iter(all.iter().flat_map(Aggregate::exprs).map(|expr| expr.inline(&part.columns)));
+        let is_allowed = self.settings.uses_batch_operators()
+            && self.settings.avoids_pairs()
+            && kind != Probes::Values
+            && !may_differ(&part.rel, read.iter().chain(&part.conditions))
+            && may_multiply(
+                &[self.rows.clone(), part.rel.clone()],
+                &self.beside(self.rows, &part.conditions),
+            );
+        is_allowed.then_some(())?;
         let mut rows = self.rows.clone();
         for one in both {
-            let found = pass(&Outer { rows: &rows, ..*self }, one)?;
+            let found = Outer { rows: &rows, ..*self }.one_pass(rel, &one, all, kind)?;
             rows = found.rel.project(found.columns);
         }
         let mut first = rows.columns().split_off(self.rows.width());
@@ -93,34 +98,14 @@ impl Outer<'_> {
         self.combined(rows, parts, &both.as_chunks().0.iter().map(difference).collect::<Option<Vec<_>>>()?)
     }
 
-    /// What `with_rows` gives if the distinct values of the part's parameters are the outer rows.
-    fn for_values(&self, part: &Lifted, with_rows: impl FnOnce(&Outer) -> Option<Lifted>) -> Option<Lifted> {
-        let (parameters, mut values) = (self.parameters(&part.conditions), self.values.to_vec());
-        let domain = self.domain(&parameters);
-        parameters.keys().zip(domain.rel.columns()).for_each(|(at, column)| values[*at] = column);
-        let mut found = with_rows(&Outer { rows: &domain.rel, values: &values, ..*self })?;
-        Some(Lifted {
-            columns: found.columns.split_off(parameters.len()),
-            conditions: domain.conditions,
-            ..found
-        })
-    }
-
-    /// Like [`running`](Self::running), for a `<>`. Only in batch mode.
+    /// Like [`running`](Self::running), for a `<>`.
     pub fn others(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
         let unequal = self.only_comparison(&part.conditions).filter(|found| found.name == "<>")?;
-        (self.settings.uses_batch_operators() && kind != Probes::Values && self.may_pass_twice(part, calls))
-            .then_some(())?;
         let parts = Parts::of(calls)?;
         let all = parts.of_calls.concat();
-        let (rows, halves) = self.two_passes(["<", ">"], |outer, name| {
-            outer.one_pass(
-                rel,
-                &Lifted { conditions: unequal.with(name, &unequal.outer), ..part.clone() },
-                &all,
-                kind,
-            )
-        })?;
+        let both =
+            ["<", ">"].map(|name| Lifted { conditions: unequal.with(name, &unequal.outer), ..part.clone() });
+        let (rows, halves) = self.two_passes(rel, (part, both), &all, kind)?;
         let results = all.iter().zip(halves).map(|(part, (before, after))| part.of_both(before, after));
         self.combined(rows, &parts, &results.collect::<Option<Vec<_>>>()?)
     }
@@ -131,10 +116,7 @@ impl Outer<'_> {
             |one| self.only_comparison(std::slice::from_ref(one)).filter(|found| found.name == "<>");
         let (at, Comparison { inner, outer, .. }) =
             (0..).zip(&part.conditions).find_map(|(at, one)| Some((at, unequal(one)?)))?;
-        let is_allowed = self.settings.uses_batch_operators()
-            && kind != Probes::Values
-            && self.may_pass_twice(part, calls);
-        (is_allowed && is_plain_key(&inner) && is_plain_key(&outer) && inner.ty == outer.ty).then_some(())?;
+        (is_plain_key(&inner) && is_plain_key(&outer) && inner.ty == outer.ty).then_some(())?;
         let mut known = Lifted {
             rel: part.rel.clone().filter(vec![predicate("IS NOT NULL", vec![inner.clone()])]),
             ..part.clone()
@@ -142,41 +124,18 @@ impl Outer<'_> {
         known.conditions.remove(at);
         let (mut same, parts) = (known.clone(), Parts::of(calls)?);
         same.conditions.push(equal("=", inner, outer.clone()));
-        let all = parts.counted()?;
-        self.subtracted(
-            self.two_passes([same, known], |outer, part| outer.one_pass(rel, &part, &all, kind))?,
-            &parts,
-            &outer,
-        )
+        self.subtracted(self.two_passes(rel, (part, [same, known]), &parts.counted()?, kind)?, &parts, &outer)
     }
 
-    /// The same, also on streams, between two limits that move with one outer value. The ranges of two outer columns seldom
-    /// overlap, so their pairs cost less.
+    /// The same between two limits that move with one outer value. The ranges of two outer columns seldom overlap, so their
+    /// pairs cost less.
     pub fn between(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
-        let [mut low, high] = self.both_ends(&part.conditions).filter(|_| self.sorts_periods())?;
-        let parts = Parts::of(calls)?;
-        let (all, start) = (parts.counted()?, low.outer.clone());
-        // On a stream, a row costs as much as its range holds. Its pairs cost that only if each row is a probe too.
-        let own = [&high, &low].into_iter().find(|end| rel.is_batch || self.has_all_rows_of(part, end))?;
-        let is_allowed = match rel.is_batch {
-            true => self.settings.uses_batch_operators() && kind != Probes::Values,
-            false => {
-                self.settings.revision >= Revision::SUBTRACTS_TOTALS
-                    && !self.rows.has_expr(&has_parameter)
-                    && !self.values.iter().any(has_parameter)
-            }
-        };
-        let is_fit = self.parameters([&start]) == self.parameters([&high.outer])
-            && low.inner == high.inner
-            && [&start, &high.outer].iter().all(|end| end.ty == low.inner.ty && self.is_sortable(end));
-        (is_allowed && is_fit && self.may_pass_twice(part, calls)).then_some(())?;
-        self.pass_for(rel, &Lifted { conditions: own.with("<=", &own.outer), ..part.clone() }, &all)?;
-        low.name = if low.name == ">" { "<=" } else { "<" };
-        let passes = [low, high].map(|comparison| Pass { comparison, frame: Extent::RUNNING, tie: None });
-        let with_rows = |outer: &Outer| {
-            let pass = |outer: &Outer, pass| outer.passing(part, pass, &all, Probes::Rows { is_outer: true });
-            outer.subtracted(outer.two_passes(passes, pass)?, &parts, &start)
-        };
-        if kind == Probes::Values { self.for_values(part, with_rows) } else { with_rows(self) }
+        let [low, high] = self.both_ends(&part.conditions).filter(|_| self.sorts_periods())?;
+        let moves_as_one = self.parameters([&low.outer]) == self.parameters([&high.outer]);
+        let parts = Parts::of(calls).filter(|_| moves_as_one && low.inner == high.inner)?;
+        let before = low.with(if low.name == ">" { "<=" } else { "<" }, &low.outer);
+        let both = [before, high.with(high.name, &high.outer)]
+            .map(|conditions| Lifted { conditions, ..part.clone() });
+        self.subtracted(self.two_passes(rel, (part, both), &parts.counted()?, kind)?, &parts, &low.outer)
     }
 }

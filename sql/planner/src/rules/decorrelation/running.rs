@@ -37,13 +37,6 @@ enum Reach {
     End,
 }
 
-/// How rows and probes are sorted, and which rows a probe takes.
-pub struct Pass {
-    pub comparison: Comparison,
-    pub frame: Extent,
-    pub tie: Option<Comparison>,
-}
-
 /// Rows and probes in one relation.
 struct Merged {
     rel: Rel,
@@ -233,12 +226,11 @@ impl Outer<'_> {
     }
 
     pub fn one_pass(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
-        let pass = |part: &Lifted| self.passing(part, self.pass_for(rel, part, calls)?, calls, kind);
+        let pass = |part: &Lifted| self.plain_pass(rel, part, calls, kind);
         self.with_period_as_key(part).and_then(|part| pass(&part)).or_else(|| pass(part))
     }
 
-    /// The pass that gives these calls, if it costs less than their pairs.
-    pub fn pass_for(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate]) -> Option<Pass> {
+    fn plain_pass(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
         let takes_more = self.settings.avoids_pairs()
             && (self.settings.uses_batch_operators()
                 || !rel.is_batch && self.settings.revision >= Revision::SLIDES_BANDS);
@@ -268,22 +260,18 @@ impl Outer<'_> {
                 may_grow(comparison) && self.may_sort(rel, part, comparison, Reach::End)
             })
         })?;
-        let is_fit = |call: &Aggregate| {
+        let (mut values, mut wide) = (Vec::new(), Vec::new());
+        for call in calls {
             use Function::{Avg, Count, Max, Min, Sum};
-            match call.function {
+            let mut call = call.clone();
+            let is_fit = match call.function {
                 Count | Sum | Avg | Min | Max => !call.is_distinct || may_grow(&comparison),
-                _ => takes_more && is_spread(call),
-            }
-        };
-        calls.iter().all(is_fit).then_some(Pass { comparison, frame, tie })
-    }
-
-    pub fn passing(&self, part: &Lifted, pass: Pass, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
-        let (Pass { comparison, frame, tie }, mut values, mut wide) = (pass, Vec::new(), Vec::new());
-        for mut call in calls.iter().cloned() {
+                _ => takes_more && is_spread(&call),
+            };
+            is_fit.then_some(())?;
             // A result that no probe asks for must not overflow.
-            if call.ty.is_integer() && (call.function == Function::Sum || is_spread(&call)) {
-                let ty = if call.function == Function::Sum { WIDE } else { Type::BigInt };
+            if call.ty.is_integer() && (call.function == Sum || is_spread(&call)) {
+                let ty = if call.function == Sum { WIDE } else { Type::BigInt };
                 (call.argument, call.ty) = (Some(call.argument?.cast(&ty).ok()?), ty);
             }
             call.filter.get_or_insert(Expr::boolean(true));
