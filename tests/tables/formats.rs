@@ -229,6 +229,11 @@ fn debeziums_hexadecimal_bytes_are_read_or_refused() {
     };
     assert_fails(array(&hex.join(",")), "may be in hexadecimal");
     assert_eq!(array(&[hex[2], base64[2]].join(",")).unwrap().len(), 1);
+    let schema =
+        r#"{"fields":[{"field":"op"},{"field":"after","fields":[{"field":"v","items":{"type":"bytes"}}]}]}"#;
+    let message =
+        format!(r#"{{"schema":{schema},"payload":{{"op":"c","after":{{"id":1,"v":["abcd1234"]}}}}}}"#);
+    assert_eq!(changes_of("debezium-json", Type::Array(Type::Bytes.into()), &[&message]).unwrap().len(), 1);
     let sink = Table::files(&folder.path().join("copy"), "debezium-json", &[("v", Type::Bytes)]);
     let source =
         Table::file(folder.path(), "debezium-json", &[("v", Type::Bytes)], r#"{"op":"c","after":{}}"#);

@@ -111,10 +111,13 @@ fn row(schema: &Value) -> &[Value] {
     fields(named("op").and(named("after")).unwrap_or(schema))
 }
 
-/// Whether a schema says that a column has bytes, which JSON holds in Base64.
+/// Whether a schema says that a column has bytes or arrays of them, which JSON holds in Base64.
 #[cold]
 pub fn has_bytes(schema: &str, column: &str) -> bool {
-    let is_bytes = |field: &Value| field["field"] == column && field["type"] == "bytes";
+    fn item(schema: &Value) -> &Value {
+        if schema["items"].is_object() { item(&schema["items"]) } else { schema }
+    }
+    let is_bytes = |field: &Value| field["field"] == column && item(field)["type"] == "bytes";
     serde_json::from_str(schema).is_ok_and(|schema| row(&schema).iter().any(is_bytes))
 }
 

@@ -75,9 +75,11 @@ impl Changes {
                 };
                 for (at, Column { name, ty }) in format.columns.iter().enumerate() {
                     add_kinds(name.clone(), ty, &kind, &mut declared);
-                    let is_binary =
-                        *ty == Type::Bytes || matches!(ty, Type::Array(item) if **item == Type::Bytes);
-                    gaps.maybe_hex.extend((is_hex.is_none() && is_binary).then_some(at));
+                    let mut item = ty;
+                    while let Type::Array(inner) = item {
+                        item = inner;
+                    }
+                    gaps.maybe_hex.extend((is_hex.is_none() && *item == Type::Bytes).then_some(at));
                 }
             }
             Tool::Canal => {
