@@ -621,4 +621,14 @@ fn a_delete_without_a_key_may_list_a_map_in_another_order() {
             assert_eq!(way.table(&table, query).map(|lines| lines[1..].len()), Ok(1), "{query}");
         }
     }
+    let journal = [r#""INSERT","m":{"a":1,"b":2}"#, r#""DELETE","m":{"b":2,"a":1}"#];
+    fs::write(folder.path("t.json"), journal.map(|rest| format!(r#"{{"id":1,"op":{rest}}}"#)).join("\n"))
+        .unwrap();
+    let query = "SELECT id, m FROM FROM_CHANGELOG(input => TABLE t) JOIN (VALUES 1, 2) v (x) ON id = x";
+    let plain = table.replace("debezium-json", "json").replace("(id INT", "(op STRING, id INT");
+    assert_eq!(STREAMING.table(&plain, query).map(|lines| lines[1..].len()), Ok(0));
+    // A field beside a map is still decoded alone.
+    fs::write(folder.path("t.json"), r#"{"op":"c","after":{"r":{"x":7,"n":"bad"}}}"#).unwrap();
+    let wider = table.replace("ROW<", "ROW<x INT, n INT, ");
+    assert_eq!(STREAMING.table(&wider, "SELECT r.x FROM t").unwrap()[1..], ["7"]);
 }

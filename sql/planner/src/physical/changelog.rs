@@ -8,7 +8,9 @@ use super::drift::{Drift, Varies};
 use super::lower::Lowering;
 use super::node::{Node, Step};
 use super::plan::Plan;
+use super::sorted_maps;
 use crate::logical::Rel;
+use crate::settings::Revision;
 
 /// How two rows of a journal differ if one retracts the other. Each has its own metadata and its own `NOW()`.
 fn drift_of_journal(node: &Node) -> Drift {
@@ -49,7 +51,11 @@ impl Lowering<'_> {
             Step::Recode(recode.clone()),
             vec![input],
         );
-        Ok(Node { names, types, changelog, drift, ..node }.select(needed.iter().copied()))
+        let node = Node { names, types, changelog, drift, ..node };
+        Ok(match node.retracts() && self.settings.revision >= Revision::SORTS_MAPS {
+            true => sorted_maps::select(node, needed),
+            false => node.select(needed.iter().copied()),
+        })
     }
 }
 

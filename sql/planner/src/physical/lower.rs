@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use flott_expr::{Expr, ExprKind, has_map};
+use flott_expr::Expr;
 use flott_schema::{Error, Result};
 use flott_table::convert::{Conversion, Convert};
 use flott_table::state::Emit;
@@ -13,6 +13,7 @@ use super::keys::Key;
 use super::node::{Node, State, Step, shorten};
 use super::operator::Operator;
 use super::reuse::ReusedColumns;
+use super::sorted_maps;
 use crate::exprs::{ExprExt, columns, intern, may_fail_in_passing, refuses_values};
 use crate::former::Feature;
 use crate::logical::{Chain, Op, Rel};
@@ -197,20 +198,7 @@ impl Lowering<'_> {
         let is_found_by_values =
             !node.remembers && !source.is_exact() && self.settings.revision >= Revision::SORTS_MAPS;
         let node = match node.changelog {
-            // The old row of a message may list the entries of a map in another order.
-            Changelog::Retract if is_found_by_values => {
-                let column = |at: &usize| {
-                    let column = Expr::column(*at, node.types[*at].clone());
-                    match has_map(&column.ty) {
-                        true => {
-                            Expr { ty: column.ty.clone(), kind: ExprKind::Call("$SORT_MAPS", vec![column]) }
-                        }
-                        false => column,
-                    }
-                };
-                let project = needed.iter().map(column).collect();
-                node.calc(Vec::new(), project)
-            }
+            Changelog::Retract if is_found_by_values => sorted_maps::select(node, needed),
             Changelog::Upsert if with_before => {
                 convert(node, Conversion::UpsertToRetract, &source.key(), needed)
             }

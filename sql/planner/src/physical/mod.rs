@@ -53,6 +53,7 @@ mod shared_tables;
 mod sharing;
 mod sink;
 mod slots;
+mod sorted_maps;
 mod stateless;
 mod steps;
 mod stored;

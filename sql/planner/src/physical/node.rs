@@ -17,6 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::drift::Drift;
 use super::keys::{Key, projected};
 use super::operator::Operator;
+use super::sorted_maps;
 use super::steps::{Batch, HashJoin, LookedUp, UnnestStep};
 use crate::exprs::{ExprExt, all_of};
 use crate::logical::{ReuseId, StreamStep};
@@ -280,8 +281,9 @@ impl Node {
             && self.reuse.is_none()
             && filter.iter().chain(&project).all(|expr| expr.can_inline(below))
         {
-            let filter = first.iter().cloned().chain(filter.iter().map(|one| one.inline(below))).collect();
-            let project = project.iter().map(|expr| expr.inline(below)).collect();
+            let inlined = |expr: &Expr| sorted_maps::narrowed(expr.inline(below));
+            let filter = first.iter().cloned().chain(filter.iter().map(inlined)).collect();
+            let project = project.iter().map(inlined).collect();
             return self.inputs.remove(0).calc(filter, project);
         }
         let name = |expr: &Expr| {
