@@ -77,6 +77,7 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
             policy: &pipeline.policy,
             wanted,
             known: None,
+            keeps_rows: false,
             renamed: &[],
             mark: &pipeline.mark(&links[0].source.name),
         };

@@ -15,7 +15,7 @@ use flott_schema::{Error, Result};
 use flott_types::connector::Lookup;
 
 use crate::definition::{Change, Pipeline, Policy};
-use crate::plan::conversion::{Conversion, Filtered, hashes};
+use crate::plan::conversion::{Conversion, Filtered};
 use crate::plan::evolve::Evolution;
 use crate::review::current_plan;
 
@@ -70,7 +70,10 @@ impl Pair<'_> {
         let ranges = self.sources.iter().map(|source| source.rows).sum::<u64>() / KEYS_MAX + 1;
         for range in 0..ranges {
             let mut sides = self.read(|all: &mut Vec<(u64, u64)>, rows| {
-                let pairs = hashes(rows, &self.layout.key)?.into_iter().zip(hashes(rows, &self.compared)?);
+                let pairs = self.sources[0]
+                    .hashes(rows, &self.layout.key)?
+                    .into_iter()
+                    .zip(self.sources[0].hashes(rows, &self.compared)?);
                 all.extend(pairs.filter(|(key, _)| key % ranges == range));
                 Ok(())
             })?;
@@ -97,7 +100,7 @@ impl Pair<'_> {
     fn look_again(&mut self) -> Result<bool> {
         let (Layout { columns, key, .. }, json) = (&*self.layout, Json::new(JsonSettings::default()));
         let sides = self.read(|found: &mut HashMap<u64, (u64, String, Vec<u64>)>, rows| {
-            let keys = hashes(rows, key)?;
+            let keys = self.sources[0].hashes(rows, key)?;
             let own = Vec::from_iter(
                 (0..rows.len() as u32).filter(|row| self.suspects.contains_key(&keys[*row as usize])),
             );
@@ -105,9 +108,13 @@ impl Pair<'_> {
                 return Ok(());
             }
             let rows = rows.take(own.clone())?;
-            let each = self.compared.iter().map(|at| hashes(&rows, &[*at])).collect::<Result<Vec<_>>>()?;
+            let each = self
+                .compared
+                .iter()
+                .map(|at| self.sources[0].hashes(&rows, &[*at]))
+                .collect::<Result<Vec<_>>>()?;
             let mut cells = Cells::of_columns(&picked(columns, key), &picked(rows.columns(), key))?;
-            for (row, whole) in hashes(&rows, &self.compared)?.into_iter().enumerate() {
+            for (row, whole) in self.sources[0].hashes(&rows, &self.compared)?.into_iter().enumerate() {
                 let (sum, text, values) = found.entry(keys[own[row] as usize]).or_default();
                 (*sum, *values) = (sum.wrapping_add(whole), each.iter().map(|column| column[row]).collect());
                 text.clear();
@@ -218,6 +225,7 @@ pub fn verify(
             policy: &Policy::none(),
             wanted,
             known: None,
+            keeps_rows: false,
             renamed: &[],
             mark: "",
         }
@@ -229,7 +237,7 @@ pub fn verify(
         let layout = Arc::new(steps.layout);
         let sources = links
             .iter()
-            .map(|link| Conversion::new(link, wanted, layout.clone(), pipeline.zone))
+            .map(|link| Conversion::new(link, wanted, layout.clone(), steps.hasher.clone(), pipeline.zone))
             .collect::<Result<Vec<_>>>()?;
         let compared = (0..layout.columns.len())
             .filter(|at| sources.iter().all(|source| !source.volatile.contains(at)))

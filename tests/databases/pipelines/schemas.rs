@@ -317,3 +317,23 @@ fn a_further_unique_key_and_a_new_generated_column_get_warnings() {
     pipeline.wait_for("'b' is not copied, since the log lacks generated columns");
     pipeline.wait_for("its unique key (a) stops the job");
 }
+
+#[test]
+fn a_new_filter_removes_its_rows_from_merged_shards_that_keep_rows() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run(
+        "CREATE TABLE o_1 (id INT PRIMARY KEY, a INT); INSERT INTO o_1 VALUES (1, 0);
+         CREATE TABLE o_2 (LIKE o_1 INCLUDING ALL); INSERT INTO o_2 VALUES (1, 0), (2, 1)",
+    );
+    let merged = "pipeline:\n  route-mode: first_match";
+    let mut pipeline = Pipeline::new(&source, &target, merged);
+    pipeline.start();
+    pipeline.wait_for("tables: 2 following");
+    source.run("TRUNCATE o_1");
+    pipeline.wait_for("flott resync");
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    pipeline.write(&format!("transform:\n- source-table: \\.*.o_\\.*\n  filter: a > 0\n{merged}"));
+    pipeline.start();
+    pipeline.await_rows("o", "id, a", &["1|0", "2|1"]);
+}

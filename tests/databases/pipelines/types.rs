@@ -143,3 +143,52 @@ fn text_that_becomes_a_blob_keeps_all_bytes() {
         &["C3A9|2020-01-03 00:00:00", "FF00FE|2040-01-03 00:00:00"],
     );
 }
+
+#[test]
+fn a_numeric_key_may_have_other_zeros_in_the_target() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run(
+        "CREATE TABLE t (id numeric PRIMARY KEY); INSERT INTO t VALUES (10), (2.5), (3.25);
+         CREATE TABLE u (id INT PRIMARY KEY); INSERT INTO u VALUES (0), (10)",
+    );
+    let name = target.name();
+    target.database().run(&format!(
+        "CREATE SCHEMA IF NOT EXISTS {name}; CREATE TABLE {name}.u (id numeric(50, 2) PRIMARY KEY)"
+    ));
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 2 following");
+    // Only a sweep removes this row.
+    target.database().run(&format!("INSERT INTO {name}.t VALUES (7); INSERT INTO {name}.u VALUES (7)"));
+    source.run("ALTER TABLE t ALTER id TYPE numeric(10, 2)");
+    pipeline.flott(&["resync", "state", "u"]).succeeded();
+    pipeline.await_rows("t", "id::float8", &["10", "2.5", "3.25"]);
+    pipeline.await_rows("u", "id", &["0.00", "10.00"]);
+    pipeline.flott(&["verify", "--wait", "0s", "p.yaml"]).succeeded();
+}
+
+#[test]
+fn kept_rows_are_never_converted_by_a_guess() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run("CREATE TABLE t (id timestamp PRIMARY KEY, a timestamp, b bytea); INSERT INTO t VALUES ('2020-01-01', '2020-01-02', 'kept')");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("TRUNCATE t");
+    pipeline.wait_for("flott resync");
+    source
+        .run("ALTER TABLE t ALTER a TYPE timestamptz, ALTER b TYPE varchar(4) USING convert_from(b, 'UTF8')");
+    pipeline.wait_for("'b' is bytea");
+    pipeline.await_rows("t", "a, encode(b, 'escape')", &["2020-01-02 00:00:00|kept"]);
+    source.run("ALTER TABLE t ALTER id TYPE timestamptz");
+    pipeline.wait_for("cannot convert their 'id'");
+}
+
+#[test]
+fn a_key_that_would_be_padded_is_refused() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run("CREATE TABLE t (id VARCHAR(9) PRIMARY KEY); INSERT INTO t VALUES ('a')");
+    target.database().run("CREATE TABLE t (id BINARY(9) PRIMARY KEY)");
+    let output = Pipeline::new(&source, &target, "").flott(&["run", "--plan", "p.yaml"]);
+    assert!(format!("{output:?}").contains("would round or pad"), "{output:?}");
+}

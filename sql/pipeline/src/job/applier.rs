@@ -17,7 +17,7 @@ use flott_types::held::Net;
 
 use super::state::Phase;
 use super::tables::{Link, Tables};
-use crate::plan::conversion::{Filtered, hashes, retained};
+use crate::plan::conversion::{Filtered, retained};
 
 /// Beyond this, changes are written before their transaction has ended.
 const GATHERED_BYTES_MAX: usize = 32 << 20;
@@ -129,7 +129,7 @@ impl Applier {
                     ordered(each, tables.is_stream)?.iter().chain(&found.rows).filter(|rows| !rows.is_empty())
                 {
                     for (_, work) in works.iter().filter(|(own, _)| *own == target) {
-                        work.touch(&hashes(rows, &layout.key)?);
+                        work.touch(rows)?;
                     }
                     self.client()?.write(&layout, rows, Origin::Log)?;
                 }

@@ -26,7 +26,7 @@ use flott_types::connector::Lookup;
 use flott_types::held::Net;
 use hashbrown::HashSet;
 
-use crate::plan::conversion::{Conversion, Filtered, hashes, retained};
+use crate::plan::conversion::{Conversion, Filtered, retained};
 
 /// Of the rows that a thread writes at once.
 const CHUNK_BYTES: usize = 16 << 20;
@@ -92,9 +92,15 @@ impl Work {
         })
     }
 
-    /// Call it before the log's rows with these keys are written.
-    pub fn touch(&self, keys: &[u64]) {
+    /// Call it before these rows of the log are written.
+    pub fn touch(&self, rows: &ChangeBatch) -> Result<()> {
+        let keys = self.key_hashes(rows)?;
         self.touched.write().unwrap_or_else(PoisonError::into_inner).extend(keys);
+        Ok(())
+    }
+
+    fn key_hashes(&self, rows: &ChangeBatch) -> Result<Vec<u64>> {
+        self.sources[0].hashes(rows, &self.sources[0].layout.key)
     }
 
     pub fn note_position(&self, position: u64) {
@@ -108,7 +114,8 @@ impl Work {
     /// Nothing is written once this has returned.
     pub fn cancel(&self) {
         self.stop.set();
-        self.touch(&[]);
+        // A write holds this lock.
+        drop(self.touched.write());
     }
 
     /// The parts that are left, and the rows that were written.
@@ -295,7 +302,7 @@ impl Reader {
     fn write(&mut self, work: &Work, rows: &ChangeBatch) -> Result<()> {
         let layout = &work.sources[0].layout;
         let (keys, mut origin) = (
-            hashes(rows, &layout.key)?,
+            work.key_hashes(rows)?,
             if let Kind::Snapshot(origin, _) = work.kind { origin } else { Origin::Snapshot },
         );
         let written = Retry::default().run(&work.stop, || {
@@ -327,7 +334,7 @@ impl Reader {
             let mut present = Vec::new();
             for source in &work.sources {
                 self.query(work, source)?.load(&mut |rows| {
-                    let own = hashes(&source.apply(&rows, Filtered::Dropped)?, &layout.key)?;
+                    let own = work.key_hashes(&source.apply(&rows, Filtered::Dropped)?)?;
                     present.extend(own.into_iter().filter(|key| key % passes == pass));
                     work.stop.check()
                 })?;
@@ -342,7 +349,7 @@ impl Reader {
             }
             let (mut gone, mut count) = (Vec::new(), 0);
             mirror.scan(&keys, &mut |rows| {
-                let own = hashes(&rows, &keys.key)?;
+                let own = work.sources[0].hasher.hashes(&keys.columns, &rows, &keys.key)?;
                 let rows = retained(rows, |row| {
                     own[row] % passes == pass && present.binary_search(&own[row]).is_err()
                 })?;

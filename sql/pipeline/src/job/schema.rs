@@ -293,8 +293,9 @@ impl Session<'_> {
         mark: &str,
         found: Option<Described>,
     ) -> Result<Steps> {
-        let known = state.map(|state| &*state.known);
-        Evolution { mirror: &*self.mirror, policy, wanted, known, renamed, mark }.steps(found)
+        let (known, keeps_rows) =
+            (state.map(|state| &*state.known), state.is_some_and(|state| state.keeps_rows));
+        Evolution { mirror: &*self.mirror, policy, wanted, known, keeps_rows, renamed, mark }.steps(found)
     }
 
     /// After a failure, nothing else would tell that these targets were altered and now lack values.
@@ -388,7 +389,14 @@ impl Session<'_> {
             state.keeps_rows = true;
             self.say(format!("the target '{name}' has rows already, and keeps those that the source lacks; `flott resync` removes them"));
         }
-        Ok(Target { state, wanted: wanted.clone(), layout, sweep: None, sweeps_first: false })
+        Ok(Target {
+            state,
+            wanted: wanted.clone(),
+            layout,
+            hasher: outlook.steps.hasher.clone(),
+            sweep: None,
+            sweeps_first: false,
+        })
     }
 
     fn has_rows(&mut self, layout: &Layout) -> Result<bool> {
@@ -436,7 +444,13 @@ impl Session<'_> {
             Some(old) if is_unchanged && old.conversion.source_key == link.shape.source_key => {
                 old.conversion.clone()
             }
-            _ => Arc::new(Conversion::new(link, &target.wanted, target.layout.clone(), pipeline.zone)?),
+            _ => Arc::new(Conversion::new(
+                link,
+                &target.wanted,
+                target.layout.clone(),
+                target.hasher.clone(),
+                pipeline.zone,
+            )?),
         };
         let Some((state, drift)) = former else {
             let is_read = !is_job_new || pipeline.copies_old_rows();

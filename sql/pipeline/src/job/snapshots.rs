@@ -95,18 +95,19 @@ impl Session<'_> {
     fn begin_snapshot(&mut self, at: usize) -> Result<()> {
         let (clears, progress) =
             (self.tables.clears(&self.tables.links[at]), self.log.as_ref().map(|_| self.progress.clone()));
-        let target = self.tables.links[at].target;
-        // Nothing else would remove the rows that a new filter refuses. A key that others write to may be theirs.
-        let is_never_swept = self.tables.targets[target].state.keeps_rows
-            && !(self.tables.is_stream || self.tables.are_shared)
-            && self.tables.links.iter().filter(|link| link.target == target).count() == 1;
+        let deletes_filtered = self.tables.deletes_filtered(at);
         let link = &mut self.tables.links[at];
         if link.state.phase == (Phase::Waiting { clears: true })
             && self.tables.targets[link.target].state.keeps_rows
         {
             notices::say(&format!(
-                "the target '{}' still keeps all rows that its source has lost; `flott resync` removes them",
-                link.state.target
+                "the target '{}' still keeps all rows that its source has lost{}; `flott resync` removes them",
+                link.state.target,
+                if link.conversion.has_filter && !deletes_filtered {
+                    ", and those that a new filter refuses"
+                } else {
+                    ""
+                }
             ));
         }
         match clears {
@@ -122,7 +123,7 @@ impl Session<'_> {
         };
         let origin =
             if std::mem::take(&mut link.is_fresh) { Origin::FirstSnapshot } else { Origin::Snapshot };
-        let filtered = if is_never_swept && link.conversion.has_source_key() && origin == Origin::Snapshot {
+        let filtered = if deletes_filtered && origin == Origin::Snapshot {
             Filtered::Deleted
         } else {
             Filtered::Dropped

@@ -9,6 +9,7 @@ use flott_connector_base::mirror::{Layout, TableName};
 use super::readers::Work;
 use super::state::{LinkState, Phase, TargetState};
 use crate::plan::conversion::Conversion;
+use crate::plan::hashing::Hasher;
 use crate::plan::{Skipped, Wanted};
 
 pub struct Link {
@@ -26,6 +27,7 @@ pub struct Target {
     pub state: TargetState,
     pub wanted: Wanted,
     pub layout: Arc<Layout>,
+    pub hasher: Hasher,
     pub sweep: Option<Arc<Work>>,
     /// Its snapshots wait for its sweep, since a stale row may spell one of their keys differently.
     pub sweeps_first: bool,
@@ -104,6 +106,18 @@ impl Tables {
         link.state.phase == Phase::Waiting { clears: true }
             && !self.targets[link.target].state.keeps_rows
             && !self.are_shared
+    }
+
+    /// Whether its snapshot deletes the rows that its filter refuses, since no sweep will. Their keys must be nobody else's.
+    pub fn deletes_filtered(&self, at: usize) -> bool {
+        let Link { conversion, target, .. } = &self.links[at];
+        let is_rival = |(other, link): (usize, &Link)| {
+            other != at && link.target == *target && link.conversion.key_constants == conversion.key_constants
+        };
+        conversion.has_filter
+            && conversion.has_source_key()
+            && self.targets[*target].state.keeps_rows
+            && !(self.is_stream || self.are_shared || self.links.iter().enumerate().any(is_rival))
     }
 
     /// Whether its changes need not be written, since its snapshot will have their outcome.

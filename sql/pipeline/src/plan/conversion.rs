@@ -8,11 +8,12 @@ use arrow_array::cast::AsArray;
 use flott_cdc::follow::SourceTable;
 use flott_connector_base::mirror::Layout;
 use flott_connector_base::write::is_delete;
-use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind, key_hashes};
+use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
 use flott_expr::{Expr, ExprKind, Program};
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::{Column, Type, ZoneId};
 
+use super::hashing::Hasher;
 use super::{Link, Wanted};
 
 pub struct Conversion {
@@ -23,6 +24,7 @@ pub struct Conversion {
     pub columns: Vec<Column>,
     pub source_key: Vec<usize>,
     pub layout: Arc<Layout>,
+    pub hasher: Hasher,
     /// The layout's columns whose values differ each time that they are computed.
     pub volatile: Vec<usize>,
     /// The parts of the key that are constant, such as `_shard`. Shards in which they are equal may have the same key.
@@ -31,7 +33,7 @@ pub struct Conversion {
     pub key_columns: Vec<(usize, String)>,
     /// Gives the layout's columns, and then whether the row passes the filter.
     program: Program,
-    has_filter: bool,
+    pub has_filter: bool,
 }
 
 /// What becomes of a row that the filter refuses.
@@ -40,13 +42,6 @@ pub enum Filtered {
     Dropped,
     /// An earlier version of it may have passed.
     Deleted,
-}
-
-/// The hash of these columns in each row.
-pub fn hashes(rows: &ChangeBatch, columns: &[usize]) -> Result<Vec<u64>> {
-    let mut all = Vec::new();
-    key_hashes(rows, &Vec::from_iter(columns.iter().map(|at| KeyColumn::Nullable(*at))), &mut all)
-        .map(|()| all)
 }
 
 /// The rows for which `keeps` is true.
@@ -65,6 +60,7 @@ impl Conversion {
         Link { source, rows, shape, .. }: &Link,
         wanted: &Wanted,
         layout: Arc<Layout>,
+        hasher: Hasher,
         zone: ZoneId,
     ) -> Result<Self> {
         let read = |(at, column): (usize, &flott_cdc::follow::SourceColumn)| {
@@ -120,6 +116,7 @@ impl Conversion {
             columns,
             source_key: shape.source_key.clone(),
             layout,
+            hasher,
             volatile,
             key_constants,
             key_columns,
@@ -135,6 +132,11 @@ impl Conversion {
     /// Whether the target's key has no other columns than the source's.
     pub fn has_source_key(&self) -> bool {
         self.is_unique() && self.source_key.len() == self.source.key.len()
+    }
+
+    /// For rows of the layout.
+    pub fn hashes(&self, rows: &ChangeBatch, picked: &[usize]) -> Result<Vec<u64>> {
+        self.hasher.hashes(&self.layout.columns, rows, picked)
     }
 
     pub fn apply(&self, rows: &ChangeBatch, filtered: Filtered) -> Result<ChangeBatch> {

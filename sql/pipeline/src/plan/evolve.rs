@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Wanted;
 use super::drift::{Drift, Retyped};
-use super::types::{grows_exactly, holds, is_same_kind, is_text, wider};
+use super::hashing::Hasher;
+use super::types::{alters_keys, grows_exactly, holds, is_json, is_long_number, is_rezoned, is_text, wider};
 use crate::definition::{Change, MARK, Policy};
 
 /// What the job has last made of a target. Checkpoints hold it.
@@ -24,6 +25,7 @@ pub struct Known {
 pub struct Steps {
     pub ddl: Vec<Ddl>,
     pub layout: Layout,
+    pub hasher: Hasher,
     /// Why the target will lack values that the job has written.
     pub reread: Option<String>,
     /// Columns that cannot hold all values, each with what it cannot.
@@ -41,6 +43,8 @@ pub struct Evolution<'a> {
     pub policy: &'a Policy,
     pub wanted: &'a Wanted,
     pub known: Option<&'a Known>,
+    /// The target has rows that cannot be read again.
+    pub keeps_rows: bool,
     /// The old and new names of the source's columns.
     pub renamed: &'a [(String, String)],
     /// The comment of a new table.
@@ -81,8 +85,8 @@ pub fn can_retype(mirror: &dyn Mirror, drift: &Drift) -> bool {
 impl Evolution<'_> {
     pub fn steps(&self, found: Option<Described>) -> Result<Steps> {
         let layout = Layout { name: self.wanted.name.clone(), columns: Vec::new(), key: Vec::new() };
-        let (ddl, reread, losses, misfits, unwritten, warnings) = Default::default();
-        let mut steps = Steps { ddl, layout, reread, losses, misfits, unwritten, warnings };
+        let (ddl, hasher, reread, losses, misfits, unwritten, warnings) = Default::default();
+        let mut steps = Steps { ddl, layout, hasher, reread, losses, misfits, unwritten, warnings };
         match found {
             _ if self.mirror.traits().is_stream => self.for_stream(&mut steps),
             Some(found) => self.alter(found, &mut steps)?,
@@ -106,6 +110,7 @@ impl Evolution<'_> {
     /// Has a column written as `stored`.
     fn write(&self, field: &Field, stored: &Field, steps: &mut Steps) {
         let is_verbatim = self.wanted.verbatim.contains(&field.name) && stored.native == field.native;
+        steps.hasher.long_numbers.extend(is_long_number(stored).then(|| field.name.clone()));
         steps
             .layout
             .columns
@@ -276,26 +281,26 @@ impl Evolution<'_> {
             (&Field { name: field.name.clone(), ..own.clone() }, self.wanted.key.contains(&field.name));
         let widest = |other: &Field| Ok::<_, Error>(self.stored(&wider(own, other))?.0);
         let is_exact = history == History::Changed && self.policy.is_exact();
-        let is_converted = history != History::Same && is_same_kind(own, &stored);
+        let is_converted = is_rezoned(own, &stored) && !self.keeps_rows
+            || history != History::Same && is_json(own) && is_json(&stored);
         let next = if is_exact || is_converted { stored.clone() } else { widest(&stored)? };
         let is_wide_enough = holds(&own.ty, &stored.ty);
-        let is_untyped = |field: &Field| is_text(field) || field.ty == Type::Bytes;
-        let loses_type = own.native != stored.native && is_untyped(&next) && !is_untyped(&stored);
-        if loses_type
-            && (history == History::Changed || next.native != own.native)
-            && self.policy.allows(Change::AlterColumnType)
-        {
-            steps.warnings.push(format!(
-                "'{}' is {}, to hold both its old values and those of {}; to get that type, drop the column in the target and restart the job",
-                own.name, next.native, stored.native
-            ));
-        }
         if own.native == stored.native {
             self.write(field, &stored, steps);
         } else if is_wide_enough && history == History::Same
             || next.native == own.native
             || !self.policy.allows(Change::AlterColumnType)
         {
+            if is_key && alters_keys(own, &stored) {
+                return Err(Error::configuration(format!(
+                    "in the target '{}', the key's column '{}' as {} would round or pad {}",
+                    self.wanted.name, own.name, own.native, stored.native
+                ))
+                .with_remedy(format!(
+                    "make it {}, or drop the target: the job then creates it anew",
+                    stored.native
+                )));
+            }
             // Such a column may round, trim or respell.
             let is_special =
                 matches!(own.ty, Type::String | Type::Bytes) && widest(&stored)?.native != own.native;
@@ -304,15 +309,29 @@ impl Evolution<'_> {
                     format!("'{}' as {} cannot hold all of {}", own.name, own.native, stored.native)
                 }),
             );
+            if history == History::Changed && next.native == own.native {
+                steps.warnings.extend(lost_type(own, &stored, is_key));
+            }
             self.write(field, if is_wide_enough { own } else { &stored }, steps);
         } else {
             self.write(field, &next, steps);
+            steps.warnings.extend(lost_type(&next, &stored, is_key));
             // A cast could fail at values that the source has replaced by now.
             let is_in_place = is_key
                 || (is_converted || widest(&next)?.native == next.native)
                     && self.mirror.retypes(&own.ty, &next.ty);
             if !is_in_place || !grows_exactly(own, &next.ty) {
                 steps.reread = Some(format!("the target's '{}' becomes {}", own.name, next.native));
+            }
+            // No sweep removes the old self of a row whose key the server has spelled in its own way.
+            let is_time = matches!(own.ty, Type::Timestamp(_) | Type::TimestampLtz(_));
+            let respells_key = is_key && is_time && !grows_exactly(own, &next.ty);
+            if self.keeps_rows && !is_exact && (!is_in_place || respells_key) {
+                return Err(Error::configuration(format!(
+                    "the target '{}' keeps rows that its source has lost, and cannot convert their '{}' to {}",
+                    self.wanted.name, own.name, stored.native
+                ))
+                .with_remedy("rename or drop the target: the job then creates it anew"));
             }
             match is_in_place {
                 true => steps.ddl.push(Ddl::Retype(next, is_key)),
@@ -321,4 +340,18 @@ impl Evolution<'_> {
         }
         Ok(())
     }
+}
+
+/// The warning if a column is text or bytes only to hold its old values beside the `new` ones.
+fn lost_type(column: &Field, new: &Field, is_key: bool) -> Option<String> {
+    let is_lost = is_text(column) && !is_text(new) || column.ty == Type::Bytes && new.ty != Type::Bytes;
+    is_lost.then(|| {
+        format!(
+            "'{}' is {}, to hold both its old values and those of {}; to get that type, drop {} and restart the job",
+            column.name,
+            column.native,
+            new.native,
+            if is_key { "the target" } else { "the column in the target" }
+        )
+    })
 }

@@ -7,6 +7,7 @@
 pub mod conversion;
 pub mod drift;
 pub mod evolve;
+pub mod hashing;
 mod names;
 mod shape;
 mod tables;

@@ -30,6 +30,7 @@ fn steps(more: &str, old: &str, new: &str) -> (String, bool) {
         policy: &pipeline.policy,
         wanted: &before,
         known: None,
+        keeps_rows: false,
         renamed: &[],
         mark: "",
     };
@@ -94,7 +95,7 @@ fn a_lenient_column_becomes_text_only_if_no_other_type_serves() {
         ("numeric(10,2)", "numeric(50,2)", "numeric(50,2)"),
         ("numeric(10,2)", "numeric(50,1)", "text"),
         ("text", "bytea", "bytea"),
-        ("bytea", "text", "text"),
+        ("bytea", "text", ""),
         ("bytea", "integer", ""),
     ] {
         let (ddl, _) = steps("", &format!("id integer, a {old}"), &format!("id integer, a {new}"));

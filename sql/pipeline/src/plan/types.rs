@@ -32,6 +32,23 @@ fn native_digits(field: &Field) -> Option<(u32, u32)> {
     }
 }
 
+/// Whether it is a number that passes as text.
+pub fn is_long_number(field: &Field) -> bool {
+    field.ty == Type::String && native_digits(field).is_some()
+}
+
+fn holds_digits(long: &Field, short: &Field) -> bool {
+    native_digits(long)
+        .zip(native_digits(short))
+        .is_some_and(|(own, others)| own.0 >= others.0 && own.1 >= others.1)
+}
+
+/// Whether a column rounds or pads the values of another, so that a key in it is not the one that was written.
+pub fn alters_keys(column: &Field, of: &Field) -> bool {
+    column.native.starts_with("binary(")
+        || is_long_number(column) && native_digits(of).is_some() && !holds_digits(column, of)
+}
+
 /// The narrowest type that loses no value of either; at worst text, or bytes.
 pub fn wider_type(one: &Type, other: &Type) -> Type {
     match (one, other, digits(one).zip(digits(other))) {
@@ -59,9 +76,12 @@ pub fn wider_type(one: &Type, other: &Type) -> Type {
     }
 }
 
-/// Whether a migration from `old` to `new` gives the same values another form. A copy's column then gets it too.
-pub fn is_same_kind(old: &Field, new: &Field) -> bool {
-    let is_json = |field: &Field| matches!(&*field.native, "json" | "jsonb");
+pub fn is_json(field: &Field) -> bool {
+    matches!(&*field.native, "json" | "jsonb")
+}
+
+/// Whether times only gain or lose their zone. A server converts them, but maybe by another zone than the source's.
+pub fn is_rezoned(old: &Field, new: &Field) -> bool {
     match (&old.ty, &new.ty) {
         // MySQL's `TIMESTAMP` ends in 2038.
         (_, Type::TimestampLtz(_))
@@ -72,8 +92,7 @@ pub fn is_same_kind(old: &Field, new: &Field) -> bool {
         (Type::Timestamp(before), Type::TimestampLtz(after))
         | (Type::TimestampLtz(before), Type::Timestamp(after)) => before <= after,
         (Type::Date, Type::TimestampLtz(_)) => true,
-        (Type::Bytes, Type::String) => is_text(new),
-        _ => is_json(old) && is_json(new),
+        _ => false,
     }
 }
 
@@ -117,12 +136,7 @@ pub fn wider(one: &Field, other: &Field) -> Field {
             && !matches!(ty, Type::String | Type::Bytes)
             && !field.native.contains("unsigned")
     };
-    let is_long_enough = |(long, short): &(&Field, &Field)| {
-        long.ty == Type::String
-            && native_digits(long)
-                .zip(native_digits(short))
-                .is_some_and(|(own, others)| own.0 >= others.0 && own.1 >= others.1)
-    };
+    let is_long_enough = |(long, short): &(&Field, &Field)| is_long_number(long) && holds_digits(long, short);
     let number = [(one, other), (other, one)].into_iter().find(is_long_enough).map(|(long, _)| long);
     let native = match bounded(&one.native).zip(bounded(&other.native)) {
         _ if one.native == other.native && one.ty == other.ty => one.native.clone(),
