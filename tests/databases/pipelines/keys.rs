@@ -246,3 +246,19 @@ fn a_lookup_of_a_deleted_key_waits_for_no_open_transaction() {
     pipeline.await_equal("a");
     pipeline.await_equal("t");
 }
+
+#[test]
+fn clickhouse_may_have_a_longer_decimal_as_its_key() {
+    let Some((source, target)) = Product::Postgres.database().zip(clickhouse::recent()) else { return };
+    source.run("CREATE TABLE t (id numeric(10, 2) PRIMARY KEY); INSERT INTO t VALUES (1), (2.5)");
+    target.run(
+        "CREATE TABLE t (id Decimal(60, 10), _version UInt64, _deleted UInt8) ENGINE ReplacingMergeTree(_version, _deleted) ORDER BY id",
+    );
+    let mut pipeline = Pipeline::new(&source, &Target::ClickHouse(target.clone()), "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    target.run("INSERT INTO t VALUES (7, 1, 0)");
+    pipeline.flott(&["resync", "state", "t"]).succeeded();
+    let ids = || target.rows("SELECT toFloat64(id) FROM t FINAL ORDER BY id").join(" ");
+    eventually(ids, "1 2.5");
+}

@@ -192,3 +192,35 @@ fn a_key_that_would_be_padded_is_refused() {
     let output = Pipeline::new(&source, &target, "").flott(&["run", "--plan", "p.yaml"]);
     assert!(format!("{output:?}").contains("would round or pad"), "{output:?}");
 }
+
+#[test]
+fn a_key_that_is_spelled_anew_stops_before_it_doubles_rows() {
+    let Some((source, target)) = Product::Postgres.database().zip(Product::Mysql.database()) else { return };
+    source.run("CREATE TABLE t (id numeric PRIMARY KEY); INSERT INTO t VALUES (1)");
+    let mut pipeline = Pipeline::new(&source, &Target::Jdbc(target), "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("TRUNCATE t; INSERT INTO t VALUES (2)");
+    pipeline.await_rows("t", "id", &[1, 2]);
+    source.run("ALTER TABLE t ALTER id TYPE numeric(50, 2)");
+    pipeline.wait_for("cannot convert their 'id'");
+    pipeline.target.database().run("RENAME TABLE t TO former");
+    pipeline.start();
+    pipeline.await_rows("t", "id", &["2.00"]);
+    pipeline.await_rows("former", "id", &[1, 2]);
+}
+
+#[test]
+fn the_times_in_a_foreign_target_keep_their_zone() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, a timestamp); INSERT INTO t VALUES (1, '2020-01-02')");
+    target.database().run(&format!(
+        "CREATE SCHEMA IF NOT EXISTS {0}; CREATE TABLE {0}.t (id INT PRIMARY KEY, a timestamptz);
+         INSERT INTO {0}.t VALUES (2, '2020-01-02 09:00+09')",
+        target.name()
+    ));
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("'a' is text");
+    pipeline.await_rows("t", "id, a::timestamptz = '2020-01-02 00:00+00' OR id = 1", &["1|t", "2|t"]);
+}

@@ -174,9 +174,17 @@ impl Session<'_> {
 
         let written =
             BTreeSet::from_iter(before.links.iter().filter(|link| link.rows > 0).map(|link| &link.target));
-        let mut outlooks = BTreeMap::new();
+        let (mut outlooks, mut respelled) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for (link, drift) in plan.links.iter().zip(&drifts) {
+            let names = drift.iter().flat_map(|drift| &drift.respelled);
+            names
+                .flat_map(|name| link.copies_of(name))
+                .for_each(|name| respelled.entry(link.target).or_default().push(name));
+        }
         for (at, wanted) in plan.targets.iter().enumerate() {
-            if running.get(&wanted.name).is_none_or(|target| target.wanted != *wanted) {
+            if running.get(&wanted.name).is_none_or(|target| target.wanted != *wanted)
+                || respelled.contains_key(&at)
+            {
                 let own = plan.links.iter().zip(&drifts).filter(|(link, _)| link.target == at);
                 let marks = Vec::from_iter(own.clone().map(|(link, _)| pipeline.mark(&link.source.name)));
                 let state = known.get(&wanted.name).copied();
@@ -210,8 +218,17 @@ impl Session<'_> {
                     }
                     Steps { reread: Some("its target is created anew".into()), ..steps }
                 } else {
-                    self.steps(&pipeline.policy, wanted, state, &renamed, &marks[0], found)?
+                    self.fitting_steps(wanted, state, &renamed, &marks, found)?
                 };
+                // No sweep would remove the old self of a row.
+                if let Some(names) = respelled.get(&at)
+                    && state.is_some_and(|state| state.keeps_rows)
+                    && comment.is_some()
+                    && !self.tables.is_stream
+                    && let Some(name) = steps.untyped_key.iter().find(|own| names.contains(own))
+                {
+                    return Err(wanted.cannot_convert(name));
+                }
                 if is_first
                     && pipeline.copies_old_rows()
                     && !self.tables.is_stream
@@ -282,6 +299,27 @@ impl Session<'_> {
             self.tables.reread(at, true);
         }
         dropped.iter().try_for_each(|state| self.drop_link(state))
+    }
+
+    /// The steps by the pipeline's policy. The rows of a target that another has filled will be kept.
+    fn fitting_steps(
+        &mut self,
+        wanted: &Wanted,
+        state: Option<&TargetState>,
+        renamed: &[(String, String)],
+        marks: &[String],
+        found: Option<Described>,
+    ) -> Result<Steps> {
+        let (policy, mark) = (&self.task.pipeline.policy, &*marks[0]);
+        let steps = self.steps(policy, wanted, state, renamed, mark, found.clone())?;
+        let is_foreign =
+            state.is_none() && found.as_ref().is_some_and(|found| !marks.contains(&found.comment));
+        let converts = steps.ddl.iter().any(|ddl| matches!(ddl, Ddl::Retype(..) | Ddl::Drop(_)));
+        if !(is_foreign && converts && self.has_rows(&steps.layout)?) {
+            return Ok(steps);
+        }
+        Evolution { mirror: &*self.mirror, policy, wanted, known: None, keeps_rows: true, renamed, mark }
+            .steps(found)
     }
 
     fn steps(

@@ -3,7 +3,7 @@
 use flott_cdc::follow::{SourceColumn, SourceTable};
 use flott_types::Type;
 
-use super::types::keeps_text;
+use super::types::{keeps_spelling, keeps_text};
 
 #[derive(Debug, Default, PartialEq)]
 pub struct Drift {
@@ -21,6 +21,8 @@ pub struct Drift {
     pub retyped: Vec<Retyped>,
     /// Whether messages have other keys than those that were sent for the same rows.
     pub respells_key: bool,
+    /// The columns of the key whose values have another text now.
+    pub respelled: Vec<String>,
     pub has_new_index: bool,
 }
 
@@ -86,6 +88,9 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
                 is_key,
             });
             drift.respells_key |= is_key && !keeps_text(&before.field.ty, &column.field.ty);
+            drift
+                .respelled
+                .extend((is_key && !keeps_spelling(&before.field, &column.field)).then(|| name.clone()));
             drift.harmless.push(name.clone());
             drift.needs_rebuild |= old.id != new.id;
         } else {

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::Wanted;
 use super::drift::{Drift, Retyped};
 use super::hashing::Hasher;
-use super::types::{alters_keys, grows_exactly, holds, is_json, is_long_number, is_rezoned, is_text, wider};
+use super::types::{
+    alters_keys, grows_exactly, holds, holds_digits, is_json, is_long_number, is_rezoned, is_text, wider,
+};
 use crate::definition::{Change, MARK, Policy};
 
 /// What the job has last made of a target. Checkpoints hold it.
@@ -26,6 +28,8 @@ pub struct Steps {
     pub ddl: Vec<Ddl>,
     pub layout: Layout,
     pub hasher: Hasher,
+    /// The columns of the key that are text or bytes in the target.
+    pub untyped_key: Vec<String>,
     /// Why the target will lack values that the job has written.
     pub reread: Option<String>,
     /// Columns that cannot hold all values, each with what it cannot.
@@ -82,11 +86,23 @@ pub fn can_retype(mirror: &dyn Mirror, drift: &Drift) -> bool {
     })
 }
 
+impl Wanted {
+    /// For a migration of a target that keeps rows.
+    pub fn cannot_convert(&self, column: &str) -> Error {
+        Error::configuration(format!(
+            "the target '{}' keeps rows that its source lacks, and cannot convert their '{column}' to the source's type",
+            self.name
+        ))
+        .with_remedy("rename or drop the target: the job then creates it anew")
+    }
+}
+
 impl Evolution<'_> {
     pub fn steps(&self, found: Option<Described>) -> Result<Steps> {
         let layout = Layout { name: self.wanted.name.clone(), columns: Vec::new(), key: Vec::new() };
-        let (ddl, hasher, reread, losses, misfits, unwritten, warnings) = Default::default();
-        let mut steps = Steps { ddl, layout, hasher, reread, losses, misfits, unwritten, warnings };
+        let (ddl, hasher, untyped_key, reread, losses, misfits, unwritten, warnings) = Default::default();
+        let mut steps =
+            Steps { ddl, layout, hasher, untyped_key, reread, losses, misfits, unwritten, warnings };
         match found {
             _ if self.mirror.traits().is_stream => self.for_stream(&mut steps),
             Some(found) => self.alter(found, &mut steps)?,
@@ -110,6 +126,9 @@ impl Evolution<'_> {
     /// Has a column written as `stored`.
     fn write(&self, field: &Field, stored: &Field, steps: &mut Steps) {
         let is_verbatim = self.wanted.verbatim.contains(&field.name) && stored.native == field.native;
+        if self.wanted.key.contains(&field.name) && (is_text(stored) || stored.ty == Type::Bytes) {
+            steps.untyped_key.push(field.name.clone());
+        }
         steps.hasher.long_numbers.extend(is_long_number(stored).then(|| field.name.clone()));
         steps
             .layout
@@ -302,8 +321,9 @@ impl Evolution<'_> {
                 )));
             }
             // Such a column may round, trim or respell.
-            let is_special =
-                matches!(own.ty, Type::String | Type::Bytes) && widest(&stored)?.native != own.native;
+            let is_special = matches!(own.ty, Type::String | Type::Bytes)
+                && !holds_digits(own, field)
+                && widest(&stored)?.native != own.native;
             steps.misfits.extend(
                 (!is_wide_enough || is_special).then(|| {
                     format!("'{}' as {} cannot hold all of {}", own.name, own.native, stored.native)
@@ -324,14 +344,10 @@ impl Evolution<'_> {
                 steps.reread = Some(format!("the target's '{}' becomes {}", own.name, next.native));
             }
             // No sweep removes the old self of a row whose key the server has spelled in its own way.
-            let is_time = matches!(own.ty, Type::Timestamp(_) | Type::TimestampLtz(_));
-            let respells_key = is_key && is_time && !grows_exactly(own, &next.ty);
+            let is_time = matches!(own.ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
+            let respells_key = is_key && is_time && is_text(&next) && !is_text(&stored);
             if self.keeps_rows && !is_exact && (!is_in_place || respells_key) {
-                return Err(Error::configuration(format!(
-                    "the target '{}' keeps rows that its source has lost, and cannot convert their '{}' to {}",
-                    self.wanted.name, own.name, stored.native
-                ))
-                .with_remedy("rename or drop the target: the job then creates it anew"));
+                return Err(self.wanted.cannot_convert(&own.name));
             }
             match is_in_place {
                 true => steps.ddl.push(Ddl::Retype(next, is_key)),

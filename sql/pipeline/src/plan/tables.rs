@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use flott_cdc::follow::SourceTable;
 use flott_connector_base::mirror::{Field, Mirror, TableName};
+use flott_expr::{Expr, ExprKind};
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
@@ -29,6 +30,13 @@ pub struct Link {
 }
 
 impl Link {
+    /// The target's names for a column of the source.
+    pub fn copies_of(&self, name: &str) -> impl Iterator<Item = &String> {
+        let at = self.source.columns.iter().position(|column| column.field.name == name);
+        let is_copy = move |expr: &Expr| matches!(expr.kind, ExprKind::Column(own) if Some(own) == at);
+        self.shape.columns.iter().filter(move |(_, expr)| is_copy(expr)).map(|(field, _)| &field.name)
+    }
+
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let SourceTable { name, left_out, .. } = &*self.source;
         left_out.iter().map(move |column| {

@@ -1,7 +1,8 @@
 //! Plans from PostgreSQL to PostgreSQL, whose dialect asks no server.
 
 use flott_cdc::follow::SourceTable;
-use flott_connector_base::mirror::{Ddl, Described};
+use flott_connector_base::mirror::{Ddl, Described, Field};
+use flott_types::Type;
 
 use super::drift::{between, fits};
 use super::evolve::Evolution;
@@ -162,4 +163,15 @@ fn a_table_that_is_not_copied_is_named() {
     for (one, (why, is_obstacle)) in skipped.iter().zip(expected) {
         assert!(one.why.contains(why) && one.is_obstacle == is_obstacle, "{one:?}");
     }
+}
+
+#[test]
+fn long_numbers_are_known_in_each_dialect() {
+    let field = |native: &str| Field::new("a", Type::String, native);
+    for native in
+        ["numeric", "numeric(50,2)", "decimal(50,2)", "Decimal(60, 10)", "Nullable(Decimal(60, 10))"]
+    {
+        assert!(types::is_long_number(&field(native)), "{native}");
+    }
+    assert!(!types::is_long_number(&field("numeric(50,2)[]")) && !types::is_long_number(&field("numeric[]")));
 }

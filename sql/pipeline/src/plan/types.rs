@@ -22,11 +22,13 @@ fn native_digits(field: &Field) -> Option<(u32, u32)> {
     if field.ty != Type::String {
         return digits(&field.ty).map(|(whole, scale)| (whole.into(), scale.into()));
     }
-    match field.native.strip_prefix("numeric").or(field.native.strip_prefix("decimal"))? {
+    let native = field.native.strip_prefix("Nullable(").and_then(|rest| rest.strip_suffix(')'));
+    let native = native.unwrap_or(&field.native);
+    match ["numeric", "decimal", "Decimal"].iter().find_map(|word| native.strip_prefix(word))? {
         "" => Some((u32::MAX, u32::MAX)),
         size => {
             let (all, scale) = size.strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
-            let scale = scale.parse().ok()?;
+            let scale = scale.trim().parse().ok()?;
             Some((all.parse::<u32>().ok()?.checked_sub(scale)?, scale))
         }
     }
@@ -37,16 +39,31 @@ pub fn is_long_number(field: &Field) -> bool {
     field.ty == Type::String && native_digits(field).is_some()
 }
 
-fn holds_digits(long: &Field, short: &Field) -> bool {
+pub fn holds_digits(long: &Field, short: &Field) -> bool {
     native_digits(long)
         .zip(native_digits(short))
         .is_some_and(|(own, others)| own.0 >= others.0 && own.1 >= others.1)
 }
 
-/// Whether a column rounds or pads the values of another, so that a key in it is not the one that was written.
+/// Whether a column rounds or pads usual values of another, so that a key in it is not the one that was written.
 pub fn alters_keys(column: &Field, of: &Field) -> bool {
-    column.native.starts_with("binary(")
-        || is_long_number(column) && native_digits(of).is_some() && !holds_digits(column, of)
+    let has_scale = native_digits(of).is_some_and(|(_, scale)| scale != u32::MAX);
+    pads(column) && of.ty != Type::Bytes || is_long_number(column) && has_scale && !holds_digits(column, of)
+}
+
+fn pads(field: &Field) -> bool {
+    field.native.starts_with("binary(")
+}
+
+/// Whether a migration of a source's column leaves the text or the bytes of its values as they were.
+pub fn keeps_spelling(old: &Field, new: &Field) -> bool {
+    let is_untyped = |field: &Field| matches!(field.ty, Type::String | Type::Bytes);
+    match (native_digits(old), native_digits(new)) {
+        (Some((_, before)), Some((_, after))) => before == after || after == u32::MAX,
+        (None, Some(_)) => false,
+        (Some(_), None) => is_untyped(new) && !pads(new),
+        (None, None) => !pads(new) && (old.ty == new.ty || is_untyped(old) && is_untyped(new)),
+    }
 }
 
 /// The narrowest type that loses no value of either; at worst text, or bytes.
