@@ -8,7 +8,6 @@ use super::drift::{Drift, Varies};
 use super::lower::Lowering;
 use super::node::{Node, Step};
 use super::plan::Plan;
-use super::sorted_maps;
 use crate::logical::Rel;
 use crate::settings::Revision;
 
@@ -53,7 +52,7 @@ impl Lowering<'_> {
         );
         let node = Node { names, types, changelog, drift, ..node };
         Ok(match node.retracts() && self.settings.revision >= Revision::SORTS_MAPS {
-            true => sorted_maps::select(node, needed),
+            true => node.select_sorted(needed),
             false => node.select(needed.iter().copied()),
         })
     }

@@ -13,7 +13,6 @@ use super::keys::Key;
 use super::node::{Node, State, Step, shorten};
 use super::operator::Operator;
 use super::reuse::ReusedColumns;
-use super::sorted_maps;
 use crate::exprs::{ExprExt, columns, intern, may_fail_in_passing, refuses_values};
 use crate::former::Feature;
 use crate::logical::{Chain, Op, Rel};
@@ -198,7 +197,7 @@ impl Lowering<'_> {
         let is_found_by_values =
             !node.remembers && !source.is_exact() && self.settings.revision >= Revision::SORTS_MAPS;
         let node = match node.changelog {
-            Changelog::Retract if is_found_by_values => sorted_maps::select(node, needed),
+            Changelog::Retract if is_found_by_values => node.select_sorted(needed),
             Changelog::Upsert if with_before => {
                 convert(node, Conversion::UpsertToRetract, &source.key(), needed)
             }

@@ -313,4 +313,11 @@ impl Node {
         let project = columns.into_iter().map(|at| Expr::column(at, self.types[at].clone())).collect();
         self.calc(Vec::new(), project)
     }
+
+    /// The same, with their maps sorted.
+    pub fn select_sorted(self, columns: &[usize]) -> Self {
+        let column = |at: &usize| sorted_maps::sorted(Expr::column(*at, self.types[*at].clone()));
+        let project = columns.iter().map(column).collect();
+        self.calc(Vec::new(), project)
+    }
 }

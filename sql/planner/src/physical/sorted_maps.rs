@@ -2,23 +2,16 @@
 
 use flott_expr::{Expr, ExprKind, has_map};
 
-use super::node::Node;
 use crate::exprs::ExprExt;
 
 const SORT: &str = "$SORT_MAPS";
 
-fn sorted(value: Expr) -> Expr {
+pub fn sorted(value: Expr) -> Expr {
     if has_map(&value.ty) {
         Expr { ty: value.ty.clone(), kind: ExprKind::Call(SORT, vec![value]) }
     } else {
         value
     }
-}
-
-/// Like [`Node::select`].
-pub fn select(node: Node, needed: &[usize]) -> Node {
-    let project = needed.iter().map(|at| sorted(Expr::column(*at, node.types[*at].clone()))).collect();
-    node.calc(Vec::new(), project)
 }
 
 /// Sorts a field or an item in place of its whole value. So a source need not decode the other fields.
