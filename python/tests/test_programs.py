@@ -76,13 +76,13 @@ env.set_runtime_mode(RuntimeExecutionMode.BATCH)
 source = FileSource.for_record_stream_format(StreamFormat.text_line_format(), sys.argv[1]).build()
 pairs = env.from_source(source, WatermarkStrategy.no_watermarks(), "lines").flat_map(words.split)
 counts = pairs.map(lambda word: (word, 1), Types.TUPLE([Types.STRING(), Types.INT()])).key_by(lambda pair: pair[0]).sum(1)
-names = OutputFileConfig.builder().with_part_suffix(".txt").build()
+names = OutputFileConfig.builder().with_part_prefix("counts").with_part_suffix(".txt").build()
 counts.sink_to(FileSink.for_row_format("out", Encoder.simple_string_encoder()).with_output_file_config(names).build())
 env.execute()
 """)
     done = flott_run("job.py", "in.txt", cwd=tmp_path)
     assert done.returncode == 0, done.stderr
-    lines = [line for file in tmp_path.glob("out/*.txt") for line in file.read_text().splitlines()]
+    lines = [line for file in tmp_path.glob("out/counts-*.txt") for line in file.read_text().splitlines()]
     assert sorted(lines) == ["(be,2)", "(not,1)", "(or,1)", "(to,2)"]
 
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flott_avro::{AvroCodec, AvroFileEncoder};
 use flott_connectors::OnBadRecord;
-use flott_connectors::files::{Compression, FolderFilter};
+use flott_connectors::files::{Compression, FolderFilter, is_data};
 use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{Changelog, Lookup, Scan, TableConnector, TableInfo, Write};
 
@@ -64,6 +64,8 @@ const OPTIONS: &[OptionSpec] = &[
         "With `NONE`, the planner does not estimate the table from its files.",
     )
     .default("ALL"),
+    OptionSpec::new("sink.file-prefix", "Begins the names of new files. `INSERT OVERWRITE` refuses it.")
+        .default("part"),
     OptionSpec::new("scan.dead-letter.path", "A file that gets the bad lines of text files. Flott's own."),
     OptionSpec::new("scan.parallelism", "Tasks that read. Refused for files of changes."),
     OptionSpec::new("parquet.utc-timezone", "Only `true`."),
@@ -212,9 +214,14 @@ fn parse(table: &TableInfo) -> Result<(Reading, Option<Writing>)> {
         reading.node = reading.node.keeping_order("scan")?;
     }
     let target = Target::new(&reading.path, reading.partitions.clone(), None, &options)?;
+    // Compaction takes the first dot of a name for its suffix.
+    let is_plain = |text: &&str| is_data(text) && !text.is_empty() && !text.contains(['/', '\\', '.']);
+    let wanted = "a name such as 'orders', without a dot, a slash or a leading _";
+    let prefix = options.parsed("sink.file-prefix", wanted, |text| Some(text).filter(is_plain))?;
     let writing = |encoding| {
         let layout = Layout {
             encoding,
+            prefix: prefix.map(String::from),
             suffix: format!(".{}", format.name.rsplit('-').next().unwrap_or(format.name)),
             compression: reading.decoding.compression.unwrap_or_default(),
             changelog: reading.changes(),

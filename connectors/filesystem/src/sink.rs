@@ -47,7 +47,13 @@ impl Writing {
                 return Err(Error::configuration("ORC cannot be written; store the table as PARQUET"));
             }
         };
-        let layout = Layout { encoding, suffix: suffix.into(), compression, changelog: Changelog::Append };
+        let layout = Layout {
+            encoding,
+            prefix: None,
+            suffix: suffix.into(),
+            compression,
+            changelog: Changelog::Append,
+        };
         let mut writing = Writing::new(&table.info, options, target, layout)?;
         writing.merger.hive_zone = zone;
         Ok(writing)
@@ -91,6 +97,10 @@ impl Write for Writing {
         if self.changelog != Changelog::Append {
             return Err(Error::user("files of changes cannot be overwritten")
                 .with_remedy("use a format of rows, such as 'json'"));
+        }
+        if self.has_prefix {
+            return Err(Error::user("INSERT OVERWRITE names its files itself")
+                .with_remedy("remove 'sink.file-prefix'"));
         }
         let fixed: Option<Vec<ArrayRef>> = fixed.iter().cloned().collect();
         let fixed = fixed.filter(|values| values.len() == self.target.partitions.columns.len());

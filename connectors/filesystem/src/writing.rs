@@ -25,6 +25,7 @@ pub struct Overwrite {
 /// What a table's files look like.
 pub struct Layout {
     pub encoding: Encoding,
+    pub prefix: Option<String>,
     pub suffix: String,
     pub compression: Compression,
     pub changelog: Changelog,
@@ -39,6 +40,7 @@ pub struct Writing {
     pub policy: Option<Policy>,
     pub compaction: Option<Compaction>,
     pub merger: Merger,
+    pub has_prefix: bool,
     pub suffix: String,
     pub overwrite: Option<Overwrite>,
     pub is_bounded: bool,
@@ -46,7 +48,7 @@ pub struct Writing {
 
 impl Writing {
     pub fn new(table: &TableInfo, options: &Options<'_>, target: Target, layout: Layout) -> Result<Self> {
-        let Layout { encoding, suffix, compression, changelog } = layout;
+        let Layout { encoding, prefix, suffix, compression, changelog } = layout;
         let plain = |text: &str| (!text.contains(['/', '\\'])).then(|| text.to_string());
         let suffix = options
             .parsed("sink.file-suffix", "the end of a file's name, such as '.txt'", plain)?
@@ -69,6 +71,7 @@ impl Writing {
             .roll_at_bytes(file_bytes)
             .roll_after(interval("rollover")?)
             .roll_after_inactivity(interval("inactivity")?);
+        let files = prefix.iter().fold(files, |files, prefix| files.prefix(prefix));
         let node = Node::new(table, options, "sink")?;
         let merger = Merger::new(table, options, encoder, compression, &suffix)?;
         Ok(Writing {
@@ -79,6 +82,7 @@ impl Writing {
             target,
             compaction: Compaction::new(options, file_bytes, changelog != Changelog::Append)?,
             merger,
+            has_prefix: prefix.is_some(),
             suffix,
             overwrite: None,
             is_bounded: false,

@@ -16,9 +16,9 @@ use super::encoder::{EncodeWith, Encoder, LineEncoder};
 use super::folders::check_writable;
 use super::lineage::Lineage;
 use super::manifests::ManifestCommitter;
-use super::writer::{FileWriter, Rolling, check_folder};
+use super::writer::{DEFAULT_PREFIX, FileWriter, Rolling, check_folder};
 use crate::csv::CsvEncoder;
-use crate::files::Compression;
+use crate::files::{Compression, is_data};
 use crate::json::JsonEncoder;
 
 /// Writes records to files `part-<task>-<number><suffix>` in a folder, or in folders below it.
@@ -47,6 +47,7 @@ use crate::json::JsonEncoder;
 pub struct FileSink<T, E> {
     folder: PathBuf,
     encoder: E,
+    prefix: String,
     suffix: String,
     compression: Compression,
     buckets: Buckets<T>,
@@ -89,6 +90,7 @@ impl<T, E> FileSink<T, E> {
         FileSink {
             folder: folder.into(),
             encoder,
+            prefix: DEFAULT_PREFIX.to_string(),
             suffix: suffix.to_string(),
             compression: Compression::None,
             buckets: Buckets::None,
@@ -96,6 +98,12 @@ impl<T, E> FileSink<T, E> {
             commit_when_rolled: true,
             manifests: false,
         }
+    }
+
+    /// Begins the names of files in place of `part`. A `-` follows it.
+    pub fn prefix(mut self, prefix: &str) -> Self {
+        self.prefix = prefix.to_string();
+        self
     }
 
     /// The file name suffix, including its dot. The compression suffix follows it.
@@ -177,6 +185,13 @@ impl<T: Record, E: Encoder<T>> Sink<T> for FileSink<T, E> {
                 self.suffix
             )));
         }
+        if self.prefix.is_empty() || self.prefix.contains(['/', '\\']) || !is_data(&self.prefix) {
+            return Err(Error::configuration(format!(
+                "prefix '{}' of output files is empty, has a slash, or would hide them from readers",
+                self.prefix
+            ))
+            .with_remedy("begin it with a letter or a digit, as in 'orders'"));
+        }
         self.encoder.check()?;
         if self.encoder.has_footer() && self.compression != Compression::None {
             return Err(Error::configuration("this format compresses inside its files")
@@ -242,5 +257,6 @@ impl<T: Record, E: Encoder<T>> FileSink<T, E> {
             lineage,
             ctx,
         )
+        .with_prefix(&self.prefix)
     }
 }

@@ -191,6 +191,22 @@ fn files_of_an_earlier_run_are_not_written_over() {
 }
 
 #[test]
+fn a_prefix_names_the_files_unless_it_would_hide_them() {
+    let folder = folder();
+    let sink = FileSink::lines(folder.path()).prefix("orders");
+    for run in 0..2 {
+        let mut writer = writer(&sink, 1);
+        writer.write(Batch::of(vec![run])).unwrap();
+        commit(&sink, &mut writer, true);
+    }
+    expect(folder.path(), &[("orders-1-0", "0\n"), ("orders-1-1", "1\n")]);
+    for prefix in ["", "_a", ".a", "a/b"] {
+        let error = Sink::<i32>::check(&sink.clone().prefix(prefix)).unwrap_err();
+        assert!(error.message().starts_with(&format!("prefix '{prefix}'")), "{error}");
+    }
+}
+
+#[test]
 fn two_jobs_that_meet_in_one_folder_get_an_error_and_lose_nothing() {
     let folder = folder();
     let sink = FileSink::lines(folder.path());

@@ -20,6 +20,7 @@ use super::unsynced::Unsynced;
 use crate::files::Compression;
 use crate::fs;
 
+pub(super) const DEFAULT_PREFIX: &str = "part";
 /// Records written between checks of a file's size.
 const RECORDS_PER_LOOK: usize = 256;
 /// Limit on open files. Above it, the least recently written file rolls.
@@ -55,6 +56,7 @@ impl Rolling {
 /// Writes records to the files of their buckets.
 pub struct FileWriter<T, E> {
     folder: PathBuf,
+    prefix: String,
     suffix: String,
     encoder: E,
     compression: Compression,
@@ -97,6 +99,7 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
     ) -> Self {
         FileWriter {
             folder,
+            prefix: DEFAULT_PREFIX.into(),
             suffix,
             encoder,
             compression,
@@ -115,6 +118,11 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
             unsynced: Unsynced::default(),
             deadline_ms: i64::MAX,
         }
+    }
+
+    pub(super) fn with_prefix(mut self, prefix: &str) -> Self {
+        self.prefix = prefix.into();
+        self
     }
 
     /// Names files so that they sort after those of earlier attempts and jobs, at any parallelism.
@@ -171,14 +179,14 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
         }
         let bucket = self.runs.name().to_string();
         let folder = if bucket.is_empty() { self.folder.clone() } else { self.folder.join(&bucket) };
-        let subtask = self.task.subtask;
+        let (prefix, subtask) = (&self.prefix, self.task.subtask);
         if !self.parts.contains_key(&bucket) {
             check_folder(&folder)?;
             if let Some(generation) = &mut self.generation {
-                *generation = next_free_number(&folder, "part-")?.max(*generation);
+                *generation = next_free_number(&folder, &format!("{prefix}-"))?.max(*generation);
             } else if self.lineage.is_none() {
                 self.next_number =
-                    self.next_number.max(next_free_number(&folder, &format!("part-{subtask}-"))?);
+                    self.next_number.max(next_free_number(&folder, &format!("{prefix}-{subtask}-"))?);
             }
             if self.parts.len() > IDLE_BUCKETS_MAX {
                 self.parts.retain(|_, part| part.is_some());
@@ -188,12 +196,13 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
         let (name, mark) = match &mut self.lineage {
             // The token is unique to this writer, so names never repeat, whichever snapshot is restored.
             Some(lineage) => {
-                let name = format!("part-{generation}{subtask}-{}-{}", &self.token[..8], lineage.next_number);
+                let name =
+                    format!("{prefix}-{generation}{subtask}-{}-{}", &self.token[..8], lineage.next_number);
                 lineage.next_number += 1;
                 (name, &lineage.name)
             }
             None => {
-                let name = format!("part-{generation}{subtask}-{}", self.next_number);
+                let name = format!("{prefix}-{generation}{subtask}-{}", self.next_number);
                 self.next_number += 1;
                 (name, &self.token)
             }

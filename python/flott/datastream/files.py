@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from ..errors import warn
 from .common import Length, Refusing, Unsupported, ignored, milliseconds
 from .endpoints import Columns, TableSink, TableSource
 from .formats import Format, SimpleStringSchema
@@ -132,8 +131,7 @@ class FileSink(TableSink):
         return self
 
     def with_output_file_config(self, output_file_config: OutputFileConfig) -> FileSink:
-        if output_file_config.prefix != "part":
-            warn(f"the names of files begin with 'part', and not with '{output_file_config.prefix}'")
+        self._options["sink.file-prefix"] = output_file_config.prefix
         self._options["sink.file-suffix"] = output_file_config.suffix
         return self
 

@@ -20,7 +20,7 @@ fn merged_files_of_each_format_hold_the_same_rows() {
     let (mut tables, mut inserts, mut queries) = (String::new(), String::new(), Vec::new());
     for (at, format) in formats.iter().enumerate() {
         let options = format!(
-            "format={format} auto-compaction=true sink.rolling-policy.file-size=1 compaction.file-size=1mb"
+            "format={format} auto-compaction=true sink.rolling-policy.file-size=1 compaction.file-size=1mb sink.file-prefix=day"
         );
         tables += &place.table(&format!("t{at}"), columns, &options);
         inserts += &format!("INSERT INTO t{at} SELECT {row} FROM numbers;");
@@ -34,7 +34,10 @@ fn merged_files_of_each_format_hold_the_same_rows() {
     for at in 0..formats.len() {
         let files = place.files(&format!("t{at}"));
         assert!(files.len() == 1 && files[0].matches('-').count() == 4, "one merged file: {files:?}");
+        assert!(files[0].starts_with("day-"), "{files:?}");
     }
+    let refusal = place.run(&format!("{BATCH}{tables}INSERT OVERWRITE t0 SELECT * FROM t1;")).failed_with(1);
+    assert!(refusal.contains("remove 'sink.file-prefix'"), "{refusal}");
     let text = std::fs::read_to_string(place.path("t0").join(&place.files("t0")[0])).unwrap();
     assert!(text.starts_with("n,s,t,d,a\n") && text.matches("n,s").count() == 1, "{text}");
     assert_eq!(place.rows(&format!("{BATCH}{tables}"), &queries.join(" UNION ALL ")), ["100 100 5050"; 5]);
