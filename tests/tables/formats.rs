@@ -237,7 +237,7 @@ fn debeziums_hexadecimal_bytes_are_read_or_refused() {
     let fields = [("name", Type::String), ("parts", Type::Map(Type::String.into(), Type::Bytes.into()))];
     let nested = |parts: [&str; 2]| {
         let [first, second] = parts.map(|part| {
-            format!(r#"{{"op":"c","after":{{"id":1,"v":{{"name":"abcd1234","parts":{{"x":{part}}}}}}}}}"#)
+            format!(r#"{{"op":"c","after":{{"id":1,"v":{{"name":"abcd1234","unread":1e999,"parts":{{"x":{part}}}}}}}}}"#)
         });
         let fields = fields.iter().map(|(name, ty)| Column::new(*name, ty.clone())).collect();
         changes_of("debezium-json", Type::Row(fields), &[&first, &second])

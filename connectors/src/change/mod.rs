@@ -40,7 +40,7 @@ pub mod untyped {
     pub use super::bytes::from_base64;
     pub use super::columns::{Columns, Kind, has_bytes, nested};
     pub use super::event::{Event, NO_FIELD, missing};
-    pub use super::members::{Shortcut, fields};
+    pub use super::members::{Members, Shortcut, fields};
     pub use super::row::Row;
     pub use super::statements::is_copy_of_tool;
     pub use super::tool::{Events, Tool};

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use flott_connectors::OnBadRecord;
-use flott_connectors::change::untyped::{Row, has_bytes};
+use flott_connectors::change::untyped::{Members, Row, has_bytes};
 use flott_dataflow::columnar::RowKind;
 use flott_schema::Result;
 use flott_types::Type;
-use serde_json::Value;
 
 use crate::Declared;
 use crate::columns::Builder;
@@ -96,8 +95,8 @@ impl Gaps {
             image.each_member(|name, value| {
                 let Some(at) = self.maybe_hex.iter().position(|at| rows.names[*at] == name) else { return };
                 let column = self.maybe_hex[at];
-                let (parsed, mut texts) = (serde_json::from_str(value).unwrap_or_default(), Vec::new());
-                add_texts_of_bytes(&rows.children[column].ty, &parsed, &mut texts);
+                let mut texts = Vec::new();
+                add_texts_of_bytes(&rows.children[column].ty, value, &mut texts);
                 let values = || texts.iter().copied().filter(|digits| !digits.is_empty());
                 let is_hex = |digits: &str| {
                     digits.len().is_multiple_of(2)
@@ -253,17 +252,28 @@ fn may_have_bytes(column: &Builder, row: usize) -> bool {
         }
 }
 
-fn add_texts_of_bytes<'a>(ty: &Type, value: &'a Value, texts: &mut Vec<&'a str>) {
-    match (ty, value) {
-        (Type::Bytes, Value::String(text)) => texts.push(text),
-        (Type::Array(item), Value::Array(all)) => {
-            all.iter().for_each(|one| add_texts_of_bytes(item, one, texts))
+/// Other values stay unparsed, so a number such as `1e999` hides none.
+fn add_texts_of_bytes<'a>(ty: &Type, json: &'a str, texts: &mut Vec<&'a str>) {
+    match ty {
+        Type::Bytes => texts.extend(json.trim_ascii().strip_circumfix('"', '"')),
+        Type::Array(item) => {
+            let Ok(mut items) = Members::of_list(json) else { return };
+            while let Ok(Some(one)) = items.next_element() {
+                add_texts_of_bytes(item, one, texts);
+            }
         }
-        (Type::Map(_, item), Value::Object(all)) => {
-            all.values().for_each(|one| add_texts_of_bytes(item, one, texts))
-        }
-        (Type::Row(fields), _) => {
-            fields.iter().for_each(|field| add_texts_of_bytes(&field.ty, &value[&field.name], texts))
+        Type::Map(..) | Type::Row(_) => {
+            let Ok(mut members) = Members::of_object(json) else { return };
+            while let Ok(Some((name, one))) = members.next_field() {
+                let own = match ty {
+                    Type::Row(fields) => {
+                        fields.iter().find(|field| field.name == name).map(|field| &field.ty)
+                    }
+                    Type::Map(_, item) => Some(&**item),
+                    _ => None,
+                };
+                own.inspect(|ty| add_texts_of_bytes(ty, one, texts));
+            }
         }
         _ => {}
     }
