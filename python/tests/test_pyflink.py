@@ -287,6 +287,8 @@ print(env.get_checkpoint_interval(), env.get_checkpoint_config().get_checkpoint_
 print(JobStatus.FINISHED.is_terminal_state(), JobStatus.SUSPENDED.is_globally_terminal_state(), CountTrigger.of(window_size=2).size)
 env.from_collection([(1,)], TupleTypeInfo([Types.INT()]))._j_data_stream
 """
+    month = "env.configure(Configuration().set_string('execution.checkpointing.interval', '1 month')); env.get_checkpoint_interval()"
+    assert "'1 month'" in run(month)[-1]
     *lines, refusal = run(body)
     assert lines == ["-1 AT_LEAST_ONCE -1 1", "120000 500 {'a.b': 'c'}", "True False 2"]
     assert "DataStream._j_data_stream is not supported" in refusal

@@ -25,7 +25,17 @@ from .typeinfo import PICKLED, given
 T = TypeVar("T")
 CHECKPOINTING = "execution.checkpointing."
 PARAMETERS = "pipeline.global-job-parameters."
-UNITS_MS = {"": 1, "ms": 1, "milli": 1, "s": 1000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
+UNITS_MS = {
+    name: length
+    for names, length in [
+        ("d|day|days", 86_400_000),
+        ("h|hour|hours", 3_600_000),
+        ("min|m|minute|minutes", 60_000),
+        ("s|sec|secs|second|seconds", 1000),
+        ("|ms|milli|millis|millisecond|milliseconds", 1),
+    ]
+    for name in names.split("|")
+}
 
 
 def setter(key: str, form: str = "{}", default: object = None) -> Callable[..., Any]:
@@ -40,8 +50,8 @@ def setter(key: str, form: str = "{}", default: object = None) -> Callable[..., 
 def length_getter(key: str, default: int) -> Callable[[Any], int]:
     def get(self: Any) -> int:
         text = self._program.get(key) or f"{default}"
-        found = re.fullmatch(r"\s*(-?\d+)\s*(ms|milli|s|min|m|h|d|)[a-z]*\s*", text.lower())
-        if not found or not found[2] and not text.strip().lstrip("-").isdigit() or "micro" in text.lower():
+        found = re.fullmatch(r"\s*(-?\d+)\s*(\w*)\s*", text.lower())
+        if not found or found[2] not in UNITS_MS:
             raise Unsupported(f"reading '{key}' = '{text}' as milliseconds is not supported")
         return int(found[1]) * UNITS_MS[found[2]]
 
