@@ -193,6 +193,8 @@ impl Revision {
     /// An as-of join makes no pairs if it asks for the least distance, or that no row lies between the two. Nor do
     /// aggregates over several ranges.
     pub(crate) const FINDS_NEAREST_PARTNERS: Revision = Revision(26);
+    /// The inputs of a set operation in a subquery are not paired with the outer values.
+    pub(crate) const SPLITS_SETS: Revision = Revision(27);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -202,7 +204,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::FINDS_NEAREST_PARTNERS
+        Revision::SPLITS_SETS
     }
 }
 
@@ -308,6 +310,10 @@ impl PlannerSettings {
         self.revision >= Revision::FINDS_NEAREST_PARTNERS
             && self.spares_more_pairs()
             && !self.without_rewrites
+    }
+
+    pub(crate) fn splits_sets(&self) -> bool {
+        self.revision >= Revision::SPLITS_SETS && self.spares_more_pairs() && !self.without_rewrites
     }
 
     pub(crate) fn narrows_frames(&self) -> bool {

@@ -47,6 +47,7 @@ mod restarts;
 mod rollups;
 mod runtime_filters;
 mod server;
+mod sets;
 mod sorted_maps;
 mod state;
 mod subqueries;

@@ -23,7 +23,7 @@ fn is_null(value: &Expr) -> Result<Expr> {
 }
 
 /// A relation that has a row whenever this one does.
-fn for_existence(mut rel: Rel) -> Rel {
+pub fn for_existence(mut rel: Rel) -> Rel {
     match &rel.op {
         Op::Calc { filter, .. } if filter.is_empty() => for_existence(rel.inputs.remove(0)),
         Op::Group { keys, .. } if !keys.is_empty() && rel.ttl_ms[0].is_none() && rel.updates => {

@@ -55,6 +55,7 @@ impl Outer<'_> {
         }
         let input = |at: usize| self.lift(&rel.inputs[at]);
         match &rel.op {
+            Op::Calc { .. } if let Some(joined) = self.set_as_join(rel) => self.lift(&joined),
             Op::Calc { filter, project } => self.projected(self.restricted(input(0)?, filter), project),
             Op::Values(rows) => {
                 let one = Rel::leaf(Op::Values(vec![Vec::new()]), Vec::new(), rel.is_batch);

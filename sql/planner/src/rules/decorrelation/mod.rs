@@ -17,6 +17,7 @@ mod periods;
 mod pushdown;
 mod remove;
 mod running;
+mod sets;
 mod ties;
 mod value;
 

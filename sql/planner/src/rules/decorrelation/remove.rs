@@ -79,6 +79,9 @@ impl Dependent {
 
 impl Outer<'_> {
     fn joined(&self, kind: &Dependent, left: Rel, subquery: Rel) -> Result<Rel> {
+        if let Some(joined) = self.test_of_union(kind, &left, &subquery)? {
+            return Ok(joined);
+        }
         let kept = left.columns();
         let appended = |(joined, value): (Rel, _)| joined.project([kept, vec![value]].concat());
         Ok(match kind {

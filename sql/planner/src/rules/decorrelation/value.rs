@@ -67,11 +67,10 @@ impl Outer<'_> {
             }
         };
         // What follows the aggregate is computed after the join, so that it also sees the outer rows without a group.
-        let (joined, results) = match self.running_within(&left, below, calls)? {
+        let (joined, results) = match self.aggregates_of_union(&left, below, calls)? {
             Some(both) => both,
-            None => self.attached(left, self.groups(below, &[], calls)?)?,
+            None => self.aggregated(left, below, calls)?,
         };
-        let results = or_of_no_rows(results, calls)?;
         let value = match all_of(&filter) {
             Some(filter) => Expr::call("CASE", vec![filter, project[0].clone(), Expr::null(Type::Null)])?,
             None => project[0].clone(),
@@ -81,6 +80,15 @@ impl Outer<'_> {
             None => self.value_of(part),
         });
         Ok((joined, value))
+    }
+
+    /// `left` with more columns, and over those the results of a `group` without keys.
+    pub(super) fn aggregated(&self, left: Rel, group: &Rel, calls: &[Aggregate]) -> Result<(Rel, Vec<Expr>)> {
+        let (joined, results) = match self.running_within(&left, group, calls)? {
+            Some(both) => both,
+            None => self.attached(left, self.groups(group, &[], calls)?)?,
+        };
+        Ok((joined, or_of_no_rows(results, calls)?))
     }
 
     /// `left` with the results of a running aggregate, without a join. Also returns their columns.

@@ -1,0 +1,87 @@
+//! Set operations in correlated subqueries, against plans that pair each input with the outer values.
+
+use crate::harness::{BATCH, FOUR_TASKS, STREAMING, Way, check_all};
+use crate::pairs::{plan, same_as_without_rules};
+
+/// The plan of each way must have no union with an input of pairs.
+fn check(queries: &[String], ways: &[&Way]) {
+    check_all("sets", queries, |query| {
+        for way in ways {
+            let plan = plan(way, query)?;
+            if plan.contains("Union") {
+                return Err(format!("{query}: {plan}"));
+            }
+        }
+        same_as_without_rules(query, ways)
+    });
+}
+
+const UNIONS: [&str; 3] = [
+    "SELECT x, m FROM u WHERE u.k = a.k AND id < 40 UNION ALL SELECT x, m FROM t WHERE t.s = a.s AND id > 124",
+    "SELECT x, m FROM u WHERE u.k = a.k AND id > 100 UNION SELECT x, m FROM t WHERE id IN (3, 8)",
+    "SELECT x, m FROM u WHERE u.s = a.s AND id = 7 UNION ALL SELECT k, m FROM t WHERE id < 0
+     UNION ALL SELECT x, m FROM u WHERE u.k = a.k AND u.x <> a.x AND id < 20",
+];
+
+#[test]
+fn each_input_of_a_union_is_tested_by_itself() {
+    let forms = [
+        "SELECT id FROM t a WHERE NOT EXISTS (@)",
+        "SELECT id, EXISTS (@), x IN (SELECT x FROM (@)) FROM t a",
+        "SELECT id FROM t a WHERE x NOT IN (SELECT x FROM (@) WHERE m <> 1 OR m IS NULL)",
+        "SELECT id, x > ALL (SELECT x FROM (@)) FROM t a",
+        "SELECT id FROM (SELECT MIN(id) AS id, k, s, MAX(x) AS x FROM t GROUP BY k, s) a WHERE x IN (SELECT x FROM (@))",
+    ];
+    let queries = forms.iter().flat_map(|form| UNIONS.map(|union| form.replace('@', union)));
+    check(&Vec::from_iter(queries), &[&BATCH, &STREAMING]);
+}
+
+#[test]
+fn a_test_of_inserts_in_a_union_gives_inserts() {
+    let query = format!("SELECT id FROM t a WHERE EXISTS ({})", UNIONS[0]);
+    let plan = plan(&STREAMING, &query).unwrap();
+    assert_eq!(plan.matches("changelog=[I]").count(), plan.matches("changelog=").count(), "{plan}");
+    check(&[query], &[&BATCH]);
+}
+
+#[test]
+fn each_input_of_a_union_is_aggregated_by_itself() {
+    let of = |calls: &str, union: &str| format!("SELECT id, (SELECT {calls} FROM ({union}) b) FROM t a");
+    let queries = [
+        of("COUNT(*) * 1000 + SUM(x)", UNIONS[0]),
+        of("AVG(x) + AVG(m) + COUNT(x) FILTER (WHERE m > 0)", UNIONS[0]),
+        of("MAX(x) - MIN(m)", UNIONS[1]),
+        of("COUNT(m)", UNIONS[2]),
+        format!("SELECT id FROM t a WHERE x > (SELECT MIN(x) FROM ({}) HAVING COUNT(*) > 2)", UNIONS[0]),
+    ];
+    check(&queries[..3], &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    let earlier = "SELECT MAX(ts) FROM (SELECT k, ts FROM u UNION ALL SELECT x, ts FROM t) b WHERE b.k = a.k AND b.ts < a.ts";
+    crate::pairs::check(&[format!("SELECT id, ({earlier}) FROM t a")], "Over", &[&BATCH, &STREAMING]);
+    // A sum over a `UNION` takes each row once.
+    for query in [&queries[3], &queries[4], &of("SUM(x)", UNIONS[1]), &of("COUNT(DISTINCT x)", UNIONS[0])] {
+        same_as_without_rules(query, &[&BATCH, &STREAMING]).unwrap();
+    }
+}
+
+#[test]
+fn an_input_without_outer_values_is_searched() {
+    let (own, all) = ("SELECT x, s FROM u WHERE u.k = a.k", "SELECT x, s FROM t WHERE id < 70");
+    let queries = [
+        format!("SELECT id, (SELECT COUNT(*) FROM ({own} INTERSECT {all})) FROM t a"),
+        format!("SELECT id, (SELECT SUM(x) FROM ({all} INTERSECT {own}) WHERE x <> a.x) FROM t a"),
+        format!("SELECT id, b.* FROM t a, LATERAL ({own} EXCEPT {all}) b"),
+        format!("SELECT id FROM t a WHERE (x, s) IN ({own} EXCEPT {all})"),
+    ];
+    check(&queries[..1], &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    check(&queries[2..], &[&BATCH, &STREAMING]);
+    // Only these rows of the search can divide.
+    let divided =
+        format!("SELECT id, b.* FROM t a, LATERAL ({own} EXCEPT SELECT 0, s FROM t) b WHERE 9 / b.x > 1");
+    let others = [
+        format!("SELECT id FROM t a WHERE NOT EXISTS ({all} AND x = 1 AND s = '1' EXCEPT {own})"),
+        format!("SELECT id, b.* FROM t a, LATERAL ({own} EXCEPT ALL {all}) b"),
+    ];
+    for query in [&queries[1], &divided].into_iter().chain(&others) {
+        same_as_without_rules(query, &[&BATCH, &STREAMING]).unwrap();
+    }
+}
