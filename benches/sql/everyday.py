@@ -47,6 +47,9 @@ CLOSEST = f"""SELECT s, n FROM (SELECT a.s, b.n, ROW_NUMBER() OVER (PARTITION BY
     FROM {PAIRS}) WHERE place = 1"""
 ADJACENT = f"""SELECT a.s, b.n FROM {PAIRS} AND b.ts <= a.ts
     WHERE NOT EXISTS (SELECT * FROM t1 c WHERE c.k = a.k AND c.ts <= a.ts AND c.ts > b.ts)"""
+LAST_SEEN = "SELECT k, (SELECT MAX(ts) FROM (SELECT ts FROM t1 WHERE k = a.k UNION ALL SELECT ts FROM t2 WHERE n = a.n)) AS m FROM t0 a"
+LISTED = "SELECT k FROM t0 a WHERE s IN (SELECT s FROM t1 WHERE k = a.k UNION SELECT s FROM t2)"
+COMMON = "SELECT k, (SELECT COUNT(*) FROM (SELECT s FROM t1 WHERE k = a.k INTERSECT SELECT s FROM t2)) AS c FROM t0 a"
 WATCHED = "SELECT a.n, b.k FROM t0 a LEFT JOIN t1 b ON 'paid for ' || a.s || ', thanks' LIKE '%' || b.s || ',%'"
 
 
@@ -271,6 +274,10 @@ QUERIES = [
     ("nearest: no row between", "hot", ADJACENT),
     ("nearest: that test in batch mode", "batch", ADJACENT),
     ("nearest: that test of changes", "changes", ADJACENT),
+    ("sets: the last time in two tables, by different keys", "hot", LAST_SEEN),
+    ("sets: `IN` a key's own list or a common one", "hot", LISTED),
+    ("sets: a count of an `INTERSECT` with a common list", "hot", COMMON),
+    ("sets: that count in batch mode", "batch", COMMON),
     ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same beside a narrow inequality", "even", f"{WATCHED} AND b.n < 3 - a.n"),
     ("words: the first join of changes", "changes", WATCHED),

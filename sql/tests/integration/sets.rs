@@ -38,10 +38,14 @@ fn each_input_of_a_union_is_tested_by_itself() {
 
 #[test]
 fn a_test_of_inserts_in_a_union_gives_inserts() {
-    let query = format!("SELECT id FROM t a WHERE EXISTS ({})", UNIONS[0]);
-    let plan = plan(&STREAMING, &query).unwrap();
-    assert_eq!(plan.matches("changelog=[I]").count(), plan.matches("changelog=").count(), "{plan}");
-    check(&[query], &[&BATCH]);
+    for union in UNIONS {
+        for test in [format!("EXISTS ({union})"), format!("x IN (SELECT x FROM ({union}))")] {
+            let query = format!("SELECT id FROM t a WHERE {test}");
+            let plan = plan(&STREAMING, &query).unwrap();
+            assert_eq!(plan.matches("changelog=[I]").count(), plan.matches("changelog=").count(), "{plan}");
+            same_as_without_rules(&query, &[&BATCH, &STREAMING]).unwrap();
+        }
+    }
 }
 
 #[test]
@@ -71,6 +75,7 @@ fn an_input_without_outer_values_is_searched() {
         format!("SELECT id, (SELECT SUM(x) FROM ({all} INTERSECT {own}) WHERE x <> a.x) FROM t a"),
         format!("SELECT id, b.* FROM t a, LATERAL ({own} EXCEPT {all}) b"),
         format!("SELECT id FROM t a WHERE (x, s) IN ({own} EXCEPT {all})"),
+        format!("SELECT id FROM t a WHERE EXISTS ({own} AND id < 30 EXCEPT {all})"),
     ];
     check(&queries[..1], &[&BATCH, &STREAMING, &FOUR_TASKS]);
     check(&queries[2..], &[&BATCH, &STREAMING]);

@@ -23,13 +23,15 @@ fn is_null(value: &Expr) -> Result<Expr> {
 }
 
 /// A relation that has a row whenever this one does.
-pub fn for_existence(mut rel: Rel) -> Rel {
+pub fn for_existence(mut rel: Rel, outer: &Outer) -> Rel {
     match &rel.op {
-        Op::Calc { filter, .. } if filter.is_empty() => for_existence(rel.inputs.remove(0)),
+        // Below this projection it would seem to need its counts.
+        Op::Calc { .. } if outer.set_as_join(&rel).is_some() => rel,
+        Op::Calc { filter, .. } if filter.is_empty() => for_existence(rel.inputs.remove(0), outer),
         Op::Group { keys, .. } if !keys.is_empty() && rel.ttl_ms[0].is_none() && rel.updates => {
-            for_existence(rel.inputs.remove(0))
+            for_existence(rel.inputs.remove(0), outer)
         }
-        Op::Rank { limit, .. } if *limit != Some(0) => for_existence(rel.inputs.remove(0)),
+        Op::Rank { limit, .. } if *limit != Some(0) => for_existence(rel.inputs.remove(0), outer),
         _ => rel,
     }
 }
@@ -48,7 +50,7 @@ fn unknowns(comparisons: &[Expr]) -> Result<[Vec<Expr>; 2]> {
     Ok([inner?, outer?].map(|has_null| [may_pass.clone(), vec![has_null]].concat()))
 }
 
-fn are_equalities(comparisons: &[Expr]) -> bool {
+pub fn are_equalities(comparisons: &[Expr]) -> bool {
     comparisons.iter().all(|one| matches!(one.as_call(), Some(("=", _))))
 }
 
@@ -76,7 +78,7 @@ impl Outer<'_> {
         let comparisons = match test {
             Test::Any(all) if are_equalities(all) && !has_one_row(&subquery) => all,
             Test::Exists if !has_one_row(&subquery) => {
-                return self.semi(left, self.lift(&for_existence(subquery))?, wanted);
+                return self.semi(left, self.lift(&for_existence(subquery, self))?, wanted);
             }
             _ => {
                 let (joined, result) = if wanted {
@@ -124,7 +126,7 @@ impl Outer<'_> {
     pub fn mark(&self, left: Rel, subquery: Rel, test: &Test) -> Result<(Rel, Expr)> {
         let comparisons = match test {
             Test::Exists if has_one_row(&subquery) => return Ok((left, Expr::boolean(true))),
-            Test::Exists => return self.has_row(left, self.lift(&for_existence(subquery))?),
+            Test::Exists => return self.has_row(left, self.lift(&for_existence(subquery, self))?),
             Test::Any(all) if has_one_row(&subquery) => {
                 return self.compared(left, subquery, Expr::call("AND", all.clone())?);
             }

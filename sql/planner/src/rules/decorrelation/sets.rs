@@ -8,7 +8,7 @@ use flott_schema::Result;
 use flott_table::aggregate::Function;
 
 use super::branches::any_of;
-use super::exists::for_existence;
+use super::exists::{are_equalities, for_existence};
 use super::outer::{NULL_SAFE, Outer, computed, equal, shifted};
 use crate::exprs::{ExprExt, columns, is_exact, is_plain_key, predicate};
 use crate::logical::{Aggregate, Dependent, Op, Rel, Test};
@@ -81,14 +81,19 @@ impl Outer<'_> {
         let (Dependent::Filter(test, _) | Dependent::Mark(test) | Dependent::Found(test)) = kind else {
             return Ok(None);
         };
-        let rows = if matches!(test, Test::Exists) { &for_existence(subquery.clone()) } else { subquery };
-        // The `OR` needs outer joins, but a test of inserts must give inserts.
-        let gives_inserts =
-            matches!(kind, Dependent::Filter(_, true)) && !(left.is_batch || left.updates || rows.updates);
-        if gives_inserts || !self.values.iter().all(Expr::is_deterministic) {
-            return Ok(None);
+        let rows =
+            if matches!(test, Test::Exists) { &for_existence(subquery.clone(), self) } else { subquery };
+        let is_repeatable = self.values.iter().all(Expr::is_deterministic);
+        let Some(inputs) = self.unlike_inputs(rows, true)?.filter(|_| is_repeatable) else { return Ok(None) };
+        let comparisons = if let Test::Any(all) = test { &all[..] } else { &[] };
+        let has_inserts = !(left.is_batch || left.updates || rows.updates);
+        // An `OR` needs outer joins, but this test of inserts must give inserts. So the outer values meet each input's keys.
+        if matches!(kind, Dependent::Filter(_, true)) && has_inserts && are_equalities(comparisons) {
+            let keys =
+                |input: Rel| input.filter(comparisons.to_vec()).project(vec![Expr::boolean(true)]).key_set();
+            let keys = Rel::union(inputs.into_iter().map(keys).collect());
+            return self.filter(left.clone(), keys, &Test::Exists, true).map(Some);
         }
-        let Some(inputs) = self.unlike_inputs(rows, true)? else { return Ok(None) };
         if let Dependent::Filter(_, false) = kind {
             let lacking = |left, input| self.filter(left, input, test, false);
             return inputs.into_iter().try_fold(left.clone(), lacking).map(Some);
