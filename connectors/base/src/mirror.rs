@@ -111,6 +111,8 @@ pub struct Traits {
     pub is_stream: bool,
     pub ignores_case_of_columns: bool,
     pub renames_columns: bool,
+    /// If not, it refuses the statement that renames a column of the key.
+    pub renames_keys: bool,
     /// Whether a column of the key can get another native type, and whether others can.
     pub retypes_keys: bool,
     pub retypes_values: bool,
@@ -128,6 +130,7 @@ impl Default for Traits {
             is_stream: false,
             ignores_case_of_columns: false,
             renames_columns: true,
+            renames_keys: true,
             retypes_keys: true,
             retypes_values: true,
             interval: Duration::ZERO,

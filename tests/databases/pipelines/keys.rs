@@ -93,7 +93,7 @@ fn a_key_with_another_collation_is_read_from_its_start() {
 }
 
 #[test]
-fn evolve_creates_a_table_of_clickhouse_anew_for_a_wider_key() {
+fn evolve_creates_a_table_of_clickhouse_anew_for_a_wider_or_renamed_key() {
     let Some((source, target)) = Product::Postgres.database().zip(clickhouse::recent()) else { return };
     source.run("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)");
     let mut pipeline = Pipeline::new(&source, &Target::ClickHouse(target), EVOLVE);
@@ -101,6 +101,8 @@ fn evolve_creates_a_table_of_clickhouse_anew_for_a_wider_key() {
     pipeline.await_equal("t");
     source.run("ALTER TABLE t ALTER id TYPE bigint; INSERT INTO t VALUES (5000000000)");
     pipeline.wait_for("the job reads it again");
+    pipeline.await_equal("t");
+    source.run("ALTER TABLE t RENAME id TO t_id");
     pipeline.await_equal("t");
 }
 
@@ -261,4 +263,34 @@ fn clickhouse_may_have_a_longer_decimal_as_its_key() {
     pipeline.flott(&["resync", "state", "t"]).succeeded();
     let ids = || target.rows("SELECT toFloat64(id) FROM t FINAL ORDER BY id").join(" ");
     eventually(ids, "1 2.5");
+}
+
+#[test]
+fn a_key_of_mysql_outlasts_a_further_index_and_a_new_name() {
+    let Some((source, target)) = pair(Product::Mysql) else { return };
+    source.run(
+        "CREATE TABLE t (token INT NOT NULL, email INT NOT NULL, UNIQUE KEY z (token)); INSERT INTO t VALUES (1, 2);
+         CREATE TABLE u (id INT PRIMARY KEY, v INT); INSERT INTO u VALUES (1, 2)",
+    );
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 2 following");
+    source.run(
+        "CREATE UNIQUE INDEX a ON t (email); UPDATE t SET email = 3;
+         ALTER TABLE u CHANGE id u_id BIGINT, ADD note TEXT; INSERT INTO u VALUES (5000000000, 3, 'n')",
+    );
+    pipeline.await_equal("u");
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn numbers_in_a_key_of_mysql_leave_room_for_its_text() {
+    let Some((source, target)) = Product::Postgres.database().zip(Product::Mysql.database()) else { return };
+    source.run(
+        "CREATE TABLE t (a BIGINT, b BIGINT, c INT, name VARCHAR(255), PRIMARY KEY (a, b, c, name));
+         INSERT INTO t VALUES (1, 2, 3, repeat('x', 255))",
+    );
+    let mut pipeline = Pipeline::new(&source, &Target::Jdbc(target), "");
+    pipeline.start();
+    pipeline.await_equal("t");
 }

@@ -1,6 +1,7 @@
 //! Pipelines: `flott run pipeline.yaml` between real servers.
 
 mod cluster;
+mod departures;
 mod files;
 mod keys;
 mod mending;

@@ -102,15 +102,15 @@ fn a_renamed_label_within_a_range_is_followed() {
 fn by_default_a_migrated_column_keeps_a_type_or_says_why_not() {
     let Some((source, target)) = pair(Product::Postgres) else { return };
     source.run(
-        r"CREATE TABLE t (id INT PRIMARY KEY, a date, b timestamp, c json, d numeric(9, 2), e text, f text);
-          INSERT INTO t VALUES (1, '2020-01-02', '2020-01-02 03:04', '[1]', 1.5, 'a\b', '7')",
+        r"CREATE TABLE t (id INT PRIMARY KEY, a date, b timestamp, c json, d numeric(9, 2), e text, f text, g varchar(2)[]);
+          INSERT INTO t VALUES (1, '2020-01-02', '2020-01-02 03:04', '[1]', 1.5, 'a\b', '7', '{x}')",
     );
     let mut pipeline = Pipeline::new(&source, &target, "");
     pipeline.start();
     pipeline.wait_for("tables: 1 following");
     source.run(
         r"ALTER TABLE t ALTER a TYPE timestamp, ALTER b TYPE timestamptz, ALTER c TYPE jsonb, ALTER d TYPE numeric,
-            ALTER e TYPE bytea USING convert_to(e, 'UTF8'), ALTER f TYPE int USING f::int;
+            ALTER e TYPE bytea USING convert_to(e, 'UTF8'), ALTER f TYPE int USING f::int, ALTER g TYPE text[];
           INSERT INTO t (id, d, e) VALUES (2, 0.12345, '\xff00fe')",
     );
     pipeline.await_rows("t", "encode(e, 'hex')", &["615c62", "ff00fe"]);
@@ -120,6 +120,7 @@ fn by_default_a_migrated_column_keeps_a_type_or_says_why_not() {
         "pg_typeof(a), pg_typeof(b), pg_typeof(c), pg_typeof(d), pg_typeof(f)",
         &["timestamp without time zone|timestamp with time zone|jsonb|numeric|text"; 2],
     );
+    pipeline.await_rows("t", "g[1]", &["x", "NULL"]);
     pipeline.wait_for("'f' is text, to hold both its old values and those of integer");
     pipeline.kill();
     target.database().run(&format!("ALTER TABLE {}.t DROP f", target.name()));

@@ -63,6 +63,7 @@ impl Mirror for Warehouse {
         Traits {
             interval: Duration::from_millis(500),
             snapshot_rows: 200_000,
+            renames_keys: false,
             retypes_keys: false,
             ..Traits::default()
         }

@@ -98,13 +98,18 @@ impl Source {
         Ok(counts.iter().any(|count| count.text(1) != "0"))
     }
 
-    /// The name and the columns of the primary key, or else of a unique index without nulls.
-    fn key(table: &SourceTable, parts: &[&TextRow]) -> Option<(String, Vec<usize>)> {
+    /// The name and the columns of the primary key, or else of a unique index without nulls. The server shows the columns of
+    /// the oldest one as `primary`, so a later index does not change the key.
+    fn key(table: &SourceTable, parts: &[&TextRow], primary: &[String]) -> Option<(String, Vec<usize>)> {
         let position = |part: &&TextRow| {
             table.columns.iter().position(|column| column.field.name == part.text(3) && part.text(4) != "YES")
         };
         let mut indexes = Vec::from_iter(parts.chunk_by(|one, other| one.text(2) == other.text(2)));
-        indexes.sort_by_key(|index| index[0].text(2) != "PRIMARY");
+        let is_oldest = |index: &[&TextRow]| {
+            index.len() == primary.len()
+                && index.iter().all(|part| primary.iter().any(|name| name == part.text(3)))
+        };
+        indexes.sort_by_key(|index| (index[0].text(2) != "PRIMARY", !is_oldest(index)));
         indexes.into_iter().find_map(|index| {
             Some((index[0].text(2).into(), index.iter().map(position).collect::<Option<_>>()?))
         })
@@ -138,16 +143,25 @@ impl Inspector for Source {
             return Ok(Vec::new());
         }
         let within = format!("TABLE_SCHEMA IN ({})", schemas.join(", "));
-        let mut collations = BTreeMap::<_, Vec<String>>::new();
+        // Before the columns, so that a table which is dropped meanwhile does not seem to lack a key.
+        let unique = format!("{within} AND NON_UNIQUE = 0 ORDER BY INDEX_NAME, SEQ_IN_INDEX");
+        let (parts, mut by_table) =
+            (self.catalog("INDEX_NAME, COLUMN_NAME, NULLABLE", "STATISTICS", &unique)?, BTreeMap::new());
+        parts.iter().for_each(|part| by_table.entry(name_in(part)).or_insert_with(Vec::new).push(part));
+        let [mut collations, mut primary] = [(); 2].map(|()| BTreeMap::<_, Vec<String>>::new());
         for row in self.catalog(
             // MariaDB spells a missing default as 'NULL'.
             "COLUMN_NAME, COLUMN_TYPE, PRIVILEGES, COLLATION_NAME,
-             IS_NULLABLE = 'NO' OR COLUMN_DEFAULT <> 'NULL' OR EXTRA LIKE '%GENERATED%'",
+             IS_NULLABLE = 'NO' OR COLUMN_DEFAULT <> 'NULL' OR EXTRA LIKE '%GENERATED%', COLUMN_KEY",
             "COLUMNS",
             &format!("{within} ORDER BY ORDINAL_POSITION"),
         )? {
             let Some((table, _)) = all.get_mut(&name_in(&row)) else { continue };
             collations.entry(table.name.clone()).or_default().push(row.text(5).into());
+            primary
+                .entry(table.name.clone())
+                .or_default()
+                .extend((row.text(7) == "PRI").then(|| row.text(2).into()));
             let field = portable_field(row.text(2), row.text(3), self.choices.has_booleans);
             table.columns.push(SourceColumn {
                 field,
@@ -163,10 +177,6 @@ impl Inspector for Source {
                     .push(format!("the user may not read '{}': GRANT SELECT ON {quoted} to it", table.name));
             }
         }
-        let unique = format!("{within} AND NON_UNIQUE = 0 ORDER BY INDEX_NAME, SEQ_IN_INDEX");
-        let (parts, mut by_table) =
-            (self.catalog("INDEX_NAME, COLUMN_NAME, NULLABLE", "STATISTICS", &unique)?, BTreeMap::new());
-        parts.iter().for_each(|part| by_table.entry(name_in(part)).or_insert_with(Vec::new).push(part));
         let status = optional(self.server.status())?;
         for (name, (table, _)) in &mut all {
             if status.as_ref().is_some_and(|status| !check::is_logged(status, &name.schema)) {
@@ -191,7 +201,9 @@ impl Inspector for Source {
             {
                 return Err(transient(format!("table '{name}' has changed while the catalog was read")));
             }
-            if let Some((index, key)) = by_table.get(name).and_then(|parts| Source::key(table, parts)) {
+            if let Some((index, key)) =
+                by_table.get(name).and_then(|parts| Source::key(table, parts, primary.get(name)?))
+            {
                 let order = Vec::from_iter(key.iter().map(|at| &*collations[name][*at])).join(",");
                 (table.key, table.key_index) = (key, Some(KeyIndex { name: index, order }));
             }

@@ -206,6 +206,10 @@ impl Catalog {
         Ok(catalog)
     }
 
+    pub fn has_table_for(&self, scan: usize) -> bool {
+        self.matches.binary_search_by_key(&scan, |(own, _)| *own).is_ok()
+    }
+
     /// Runs a query in which `OIDS` are the tables, and whose first column is one of them.
     fn each(
         &mut self,

@@ -59,7 +59,8 @@ pub fn tables(
     problems: &mut Problems,
 ) -> Result<()> {
     for (at, scan) in scans.iter().enumerate() {
-        if catalog.matches.iter().all(|(scan, _)| *scan != at) {
+        // A pipeline reads the last changes of a table that is gone.
+        if scan.follower.is_none() && !catalog.has_table_for(at) {
             problems.add(
                 format!(
                     "no table matches '{}' in the schema '{}'",

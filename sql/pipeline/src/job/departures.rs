@@ -69,7 +69,7 @@ impl Session<'_> {
                 own.state.must_sweep |= !own.state.keeps_rows;
                 self.tables.reread_rivals(at);
             }
-            Some(at) => self.keep_rows(at, name, "it was dropped"),
+            Some(at) => self.keep_rows(at, name, "it was dropped")?,
             None if drops
                 && !self.tables.are_shared
                 && !self.former_targets.contains(&(target.clone(), true)) =>

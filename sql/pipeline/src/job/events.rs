@@ -65,7 +65,7 @@ impl Session<'_> {
                 return Err(refusal(&source.name, cause));
             }
             Event::Emptied(cause) if !policy.allows(Change::TruncateTable) => {
-                self.keep_rows(self.tables.links[at].target, &source.name.clone(), cause);
+                self.keep_rows(self.tables.links[at].target, &source.name.clone(), cause)?;
                 self.tables.links[at].state.last_change = Some((now_ms(), cause.clone()));
                 return Ok(());
             }
@@ -99,14 +99,20 @@ impl Session<'_> {
         self.tables.reread(at, may_lack_rows);
     }
 
-    pub(super) fn keep_rows(&mut self, at: usize, source: &TableName, cause: &str) {
+    pub(super) fn keep_rows(&mut self, at: usize, source: &TableName, cause: &str) -> Result<()> {
+        let can_check = !self.tables.is_stream && !self.tables.are_shared;
         let target = &mut self.tables.targets[at];
         target.pause();
+        // The table or partition may have been empty, or only rewritten.
+        if can_check && (!target.state.keeps_rows || target.may_keep_none.is_some()) {
+            target.may_keep_none = Some(self.inspector.end()?);
+        }
         (target.state.keeps_rows, target.state.must_sweep) = (true, false);
         let own = &target.state.name;
         notices::say(&format!(
             "table '{source}': {cause}, and '{own}' keeps those rows; `flott resync` removes them; {FOLLOW_ALL}"
         ));
+        Ok(())
     }
 }
 

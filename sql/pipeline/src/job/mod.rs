@@ -9,6 +9,7 @@
 mod applier;
 mod board;
 mod departures;
+mod draining;
 mod events;
 mod readers;
 mod schema;

@@ -14,7 +14,7 @@ use flott_cdc::follow::{Inspector, Upstream};
 use flott_connector_base::columns::{picked, size_bytes};
 use flott_connector_base::feed::caught;
 use flott_connector_base::mirror::{Layout, Mirror, MirrorClient, Origin};
-use flott_connector_base::retry::{Retry, Stop};
+use flott_connector_base::retry::{Retry, Stop, cancelled};
 use flott_connector_base::scan::{Part, QuerySource};
 use flott_connector_base::write::fence::await_lease;
 use flott_connector_base::write::is_delete;
@@ -42,6 +42,8 @@ pub enum Kind {
     Snapshot(Origin, Filtered),
     /// Removes the target's rows that none of its sources has.
     Sweep,
+    /// Only finds whether there are such rows.
+    Check,
 }
 
 /// A snapshot of one table, or a sweep of one target.
@@ -55,6 +57,7 @@ pub struct Work {
     /// How far the supervisor has dealt with the log.
     position: AtomicU64,
     has_repeated_keys: AtomicBool,
+    has_other_rows: AtomicBool,
     stop: Stop,
     outcome: Mutex<Outcome>,
     pub began: Instant,
@@ -77,7 +80,7 @@ impl Work {
         progress: Option<Arc<[u8]>>,
         parts: Option<Vec<Part>>,
     ) -> Arc<Self> {
-        let (outcome, (touched, position, has_repeated_keys, stop)) =
+        let (outcome, (touched, position, has_repeated_keys, has_other_rows, stop)) =
             (Mutex::new(Outcome { parts, open: 1, ..Outcome::default() }), Default::default());
         Arc::new(Work {
             kind,
@@ -86,6 +89,7 @@ impl Work {
             touched,
             position,
             has_repeated_keys,
+            has_other_rows,
             stop,
             outcome,
             began: Instant::now(),
@@ -128,6 +132,11 @@ impl Work {
                 .map(|parts| parts.iter().filter(|part| !part.is_empty()).cloned().collect()),
             outcome.rows,
         )
+    }
+
+    /// Of a check that is done.
+    pub fn has_found_no_other_row(&self) -> bool {
+        matches!(self.kind, Kind::Check) && !self.has_other_rows.load(Ordering::Acquire)
     }
 
     pub fn is_done(&self) -> Result<bool> {
@@ -238,7 +247,7 @@ impl Reader {
             // A commit is in the log before queries see it.
             self.ask(work, |source| source.await_visible(progress, &work.stop))?;
         }
-        if matches!(work.kind, Kind::Sweep) {
+        if matches!(work.kind, Kind::Sweep | Kind::Check) {
             return self.sweep(work);
         }
         let (source, known) = (&work.sources[0], lock(&work.outcome).parts.clone());
@@ -348,11 +357,18 @@ impl Reader {
                 }
             }
             let (mut gone, mut count) = (Vec::new(), 0);
-            mirror.scan(&keys, &mut |rows| {
+            let scanned = mirror.scan(&keys, &mut |rows| {
                 let own = work.sources[0].hasher.hashes(&keys.columns, &rows, &keys.key)?;
-                let rows = retained(rows, |row| {
-                    own[row] % passes == pass && present.binary_search(&own[row]).is_err()
-                })?;
+                let is_other = |key: &u64| key % passes == pass && present.binary_search(key).is_err();
+                if matches!(work.kind, Kind::Check) {
+                    let touched = work.touched.read().unwrap_or_else(PoisonError::into_inner);
+                    if own.iter().any(|key| is_other(key) && !touched.contains(key)) {
+                        work.has_other_rows.store(true, Ordering::Release);
+                        return Err(cancelled());
+                    }
+                    return work.stop.check();
+                }
+                let rows = retained(rows, |row| is_other(&own[row]))?;
                 count += rows.len();
                 gone.extend(Some(rows).filter(|rows| !rows.is_empty()));
                 if count >= mirror.traits().snapshot_rows || gone.len() >= PARTS_MAX as usize {
@@ -360,7 +376,11 @@ impl Reader {
                     self.delete(work, std::mem::take(&mut gone))?;
                 }
                 work.stop.check()
-            })?;
+            });
+            if work.has_other_rows.load(Ordering::Acquire) {
+                return Ok(());
+            }
+            scanned?;
             self.delete(work, gone)?;
         }
         Ok(())

@@ -24,7 +24,7 @@ use super::tables::{Link, Target, link_name, now_ms};
 use crate::definition::{Behavior, Change, MARK, Policy};
 use crate::plan::conversion::Conversion;
 use crate::plan::drift::{self, Drift};
-use crate::plan::evolve::{Evolution, Steps, can_retype};
+use crate::plan::evolve::{Evolution, Steps, can_alter};
 use crate::plan::{self, Plan, Wanted};
 
 /// Between two looks at a catalog that has a digest, and at one whose DDL is in the log.
@@ -90,7 +90,7 @@ impl Session<'_> {
         let copied = BTreeSet::from_iter(before.links.iter().map(|link| &link.source.name));
         let mut sources = self.inspector.tables(&|name| pipeline.wants(name))?;
         sources.sort_by_key(|(source, _)| !copied.contains(&source.name));
-        let mut plan = Plan::new(pipeline, &*self.mirror, sources)?;
+        let (mut plan, begins_to_drain) = self.plan(sources, &before.links)?;
         if let Some(one) = plan.skipped.iter().find(|one| one.is_obstacle && copied.contains(&one.name)) {
             // A table that is dropped between two queries of the catalog looks unreadable.
             if self.inspector.digest()? != self.digest {
@@ -109,7 +109,8 @@ impl Session<'_> {
             .for_each(|one| self.say(format!("table '{}' is not copied: {}", one.name, one.why)));
         plan.links.iter().flat_map(plan::Link::warnings).for_each(|warning| self.say(warning));
         self.tables.skipped = std::mem::take(&mut plan.skipped);
-        if !is_first && self.take_over(&plan) {
+        // Only a new capture skips the changes under a table's new name.
+        if !is_first && !begins_to_drain && self.take_over(&plan) {
             return Ok(false);
         }
         self.settle()?;
@@ -195,7 +196,7 @@ impl Session<'_> {
                 let marks = Vec::from_iter(own.clone().map(|(link, _)| pipeline.mark(&link.source.name)));
                 let state = known.get(&wanted.name).copied();
                 let found = self.applier.client()?.describe(&wanted.name)?;
-                let needs_rebuild = |drift: &Drift| drift.needs_rebuild || !can_retype(&*self.mirror, drift);
+                let needs_rebuild = |drift: &Drift| drift.needs_rebuild || !can_alter(&*self.mirror, drift);
                 let is_unfit = match state {
                     Some(state) => {
                         !state.keeps_rows
@@ -421,6 +422,7 @@ impl Session<'_> {
             hasher: outlook.steps.hasher.clone(),
             sweep: None,
             sweeps_first: false,
+            may_keep_none: None,
         })
     }
 
@@ -434,7 +436,7 @@ impl Session<'_> {
     }
 
     fn any_has_rows<'p>(&self, links: impl Iterator<Item = &'p plan::Link>) -> Result<bool> {
-        for source in links.map(|link| &link.source) {
+        for source in links.map(|link| &link.source).filter(|source| !self.draining.has(&source.name)) {
             let first = source.key.first().copied().unwrap_or(0);
             let column =
                 source.columns.get(first).map(|own| Column::new(&own.field.name, own.field.ty.clone()));

@@ -11,7 +11,7 @@ use super::board::is_named;
 use super::readers::{Kind, Work};
 use super::state::Phase;
 use super::supervisor::Session;
-use super::tables::{Link, Tables, now_ms};
+use super::tables::{Link, Tables, Target, now_ms};
 use crate::plan::conversion::Filtered;
 
 /// Of all works together, at about 16 bytes each. Beyond it they start anew from where they are.
@@ -56,7 +56,9 @@ impl Session<'_> {
                 .take(room),
         );
         let is_due = |at: &usize| {
-            tables.targets[*at].state.must_sweep && tables.targets[*at].sweep.is_none() && !busy.contains(at)
+            let Target { state, sweep, may_keep_none, .. } = &tables.targets[*at];
+            let is_doubtful = state.keeps_rows && may_keep_none.is_some() && *may_keep_none <= position;
+            (state.must_sweep || is_doubtful) && sweep.is_none() && !busy.contains(at)
         };
         let sweeps = Vec::from_iter((0..tables.targets.len()).filter(is_due).take(room - reads.len()));
         if reads.is_empty() && sweeps.is_empty() {
@@ -86,7 +88,14 @@ impl Session<'_> {
         for target in &mut self.tables.targets {
             let failed = |error: Error| error.at(format!("removing stale rows of '{}'", target.state.name));
             if target.sweep.as_ref().map_or(Ok(false), |work| work.is_done()).map_err(failed)? {
-                (target.sweep, target.state.must_sweep, target.sweeps_first) = (None, false, false);
+                if target.sweep.take().is_some_and(|work| work.has_found_no_other_row()) {
+                    target.state.keeps_rows = false;
+                    notices::say(&format!(
+                        "the target '{}' has no row that its source lacks",
+                        target.state.name
+                    ));
+                }
+                (target.state.must_sweep, target.sweeps_first, target.may_keep_none) = (false, false, None);
             }
         }
         Ok(())
@@ -147,7 +156,8 @@ impl Session<'_> {
             .filter(|link| link.target == at)
             .map(|link| link.conversion.clone())
             .collect();
-        let work = Work::new(Kind::Sweep, sources, self.log.as_ref().map(|_| self.progress.clone()), None);
+        let kind = if self.tables.targets[at].state.must_sweep { Kind::Sweep } else { Kind::Check };
+        let work = Work::new(kind, sources, self.log.as_ref().map(|_| self.progress.clone()), None);
         self.tables.targets[at].sweep = Some(work.clone());
         self.readers.begin(work);
     }

@@ -20,6 +20,7 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use super::Settings;
 use super::applier::{Applier, Failure, Source};
+use super::draining::Draining;
 use super::readers::Readers;
 use super::state::{Head, History, Phase, State};
 use super::tables::{Tables, now_ms};
@@ -124,6 +125,7 @@ pub(super) struct Session<'a> {
     pub tables: Tables,
     pub former_targets: Vec<(TableName, bool)>,
     pub history: History,
+    pub draining: Draining,
     /// An error has left `tables` half changed, if it is set outside of `change`.
     pub is_changing: bool,
     pub inspector: Box<dyn Inspector>,
@@ -164,6 +166,7 @@ impl<'a> Session<'a> {
             tables,
             former_targets: state.former_targets.clone(),
             history: state.history.clone(),
+            draining: Draining::default(),
             is_changing: false,
             inspector: pipeline.upstream.inspect()?,
             log: None,
@@ -282,7 +285,7 @@ impl<'a> Session<'a> {
     }
 
     /// Whether the log is between two transactions, and past all that was ever committed.
-    fn may_commit(&self) -> bool {
+    pub fn may_commit(&self) -> bool {
         self.log.as_ref().is_none_or(|log| log.is_whole() && log.position() >= Some(self.applier.floor))
     }
 
@@ -363,6 +366,9 @@ impl<'a> Session<'a> {
     /// The work between two commits. Returns whether a bounded copy has ended.
     fn rest(&mut self) -> Result<bool> {
         if self.next_look <= Instant::now() && self.task.pipeline.is_endless() && self.look(false)? {
+            return Ok(false);
+        }
+        if self.has_drained() && self.reconcile(false)? {
             return Ok(false);
         }
         self.take_completed()?;
@@ -450,6 +456,7 @@ impl<'a> Session<'a> {
         }
         self.applier.roll_back();
         self.pause_log();
+        self.draining.has_failed = true;
         if error.subject() == Some(LOST_LOG) {
             self.handover = None;
             let cause = error.message().split(';').next().unwrap_or_default();

@@ -31,6 +31,8 @@ pub struct Target {
     pub sweep: Option<Arc<Work>>,
     /// Its snapshots wait for its sweep, since a stale row may spell one of their keys differently.
     pub sweeps_first: bool,
+    /// While it is unknown whether it does keep a row: the position that the log must pass before that is checked.
+    pub may_keep_none: Option<u64>,
 }
 
 #[derive(Default)]

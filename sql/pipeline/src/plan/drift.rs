@@ -11,6 +11,7 @@ pub struct Drift {
     pub changes: Vec<String>,
     /// The old and the new name of each.
     pub renamed: Vec<(String, String)>,
+    pub renames_key: bool,
     pub dropped: Vec<String>,
     /// The columns that were added, dropped or widened, and left all values as they were.
     pub harmless: Vec<String>,
@@ -34,7 +35,8 @@ pub struct Retyped {
     pub is_key: bool,
 }
 
-/// Without ids, a column that has another name in the same place is taken to be renamed. The table is read again anyway.
+/// Without ids, a column that has another name in the same place, of the table or its key, is taken to be renamed.
+/// The table is read again anyway.
 fn predecessor<'a>(old: &'a SourceTable, new: &SourceTable, at: usize) -> Option<&'a SourceColumn> {
     let column = &new.columns[at];
     if column.id != 0 && old.id == new.id {
@@ -45,7 +47,11 @@ fn predecessor<'a>(old: &'a SourceTable, new: &SourceTable, at: usize) -> Option
         .columns
         .get(at)
         .filter(|own| old.columns.len() == new.columns.len() && own.field.ty == column.field.ty);
-    old.columns.iter().find(|own| own.field.name == column.field.name).or(in_place.filter(is_gone))
+    let in_key = new.key.iter().zip(&old.key).find(|(own, _)| **own == at && old.key.len() == new.key.len());
+    let in_key =
+        in_key.map(|(_, at)| &old.columns[*at]).filter(|own| keeps_text(&own.field.ty, &column.field.ty));
+    let namesake = old.columns.iter().find(|own| own.field.name == column.field.name);
+    namesake.or(in_key.filter(|_| old.id == new.id).filter(is_gone)).or(in_place.filter(is_gone))
 }
 
 pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
@@ -67,6 +73,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
         if before.field.name != *name {
             drift.note(format!("renamed '{}' to '{name}'", before.field.name), true);
             drift.renamed.push((before.field.name.clone(), name.clone()));
+            drift.renames_key |= is_key;
             drift.has_new_message_keys |= is_key;
         }
         let has_new_values = is_rewritten && before.version != column.version;

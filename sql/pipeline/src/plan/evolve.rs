@@ -73,18 +73,20 @@ impl Steps {
     }
 }
 
-/// Whether the target's columns can follow all types that have changed. Otherwise only a new table can.
-pub fn can_retype(mirror: &dyn Mirror, drift: &Drift) -> bool {
-    drift.retyped.iter().all(|Retyped { old, new, is_key }| {
-        let stored = |ty: &Type| mirror.stored(&Field::new("", ty.clone(), ""), usize::from(*is_key)).ok();
-        let Some(((old, _), (new, _))) = stored(old).zip(stored(new)) else { return true };
-        let (traits, is_same) = (mirror.traits(), old.native == new.native);
-        match is_key {
-            true if is_same => mirror.id_form(&[old]) == mirror.id_form(&[new]),
-            true => traits.retypes_keys && mirror.retypes(&old.ty, &new.ty),
-            false => is_same || traits.retypes_values,
-        }
-    })
+/// Whether the target's columns can follow all names and types that have changed. Otherwise only a new table can.
+pub fn can_alter(mirror: &dyn Mirror, drift: &Drift) -> bool {
+    (!drift.renames_key || mirror.traits().renames_keys)
+        && drift.retyped.iter().all(|Retyped { old, new, is_key }| {
+            let stored =
+                |ty: &Type| mirror.stored(&Field::new("", ty.clone(), ""), usize::from(*is_key)).ok();
+            let Some(((old, _), (new, _))) = stored(old).zip(stored(new)) else { return true };
+            let (traits, is_same) = (mirror.traits(), old.native == new.native);
+            match is_key {
+                true if is_same => mirror.id_form(&[old]) == mirror.id_form(&[new]),
+                true => traits.retypes_keys && mirror.retypes(&old.ty, &new.ty),
+                false => is_same || traits.retypes_values,
+            }
+        })
 }
 
 impl<'a> Evolution<'a> {
@@ -117,8 +119,17 @@ impl<'a> Evolution<'a> {
     }
 
     fn stored(&self, field: &Field) -> Result<(Field, Option<&'static str>)> {
-        self.mirror
-            .stored(field, if self.wanted.key.contains(&field.name) { self.wanted.key.len() } else { 0 })
+        let is_key = |field: &&Field| self.wanted.key.contains(&field.name);
+        if !is_key(&field) {
+            return self.mirror.stored(field, 0);
+        }
+        // Numbers and times are short, so together they count as one part.
+        let is_short = |field: &&Field| {
+            field.ty.is_integer() || matches!(field.ty, Type::Boolean | Type::Date | Type::Timestamp(..=6))
+        };
+        let short = self.wanted.columns.iter().filter(is_key).filter(is_short).count();
+        let parts = self.wanted.key.len() - short.saturating_sub(1);
+        self.mirror.stored(field, parts)
     }
 
     /// Has a column written as `stored`.

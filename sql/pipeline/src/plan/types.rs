@@ -130,9 +130,11 @@ pub fn is_rezoned(old: &Field, new: &Field) -> bool {
     }
 }
 
-/// Whether its native type is one for any text, unlike `uuid` or `json`.
+/// Whether its native type is one for any text, unlike `uuid`, `json` or `text[]`.
 pub fn is_text(field: &Field) -> bool {
-    field.ty == Type::String && ["char", "text", "String"].iter().any(|word| field.native.contains(word))
+    field.ty == Type::String
+        && !field.native.ends_with("[]")
+        && ["char", "text", "String"].iter().any(|word| field.native.contains(word))
 }
 
 /// Whether it holds any value by its spelling.
@@ -159,10 +161,30 @@ pub fn grows_exactly(from: &Field, to: &Type) -> bool {
     }
 }
 
-/// Of `varchar(20)` and the like: the name, and the length.
-fn bounded(native: &str) -> Option<(&str, u32)> {
-    let (name, length) = native.strip_suffix(')')?.split_once('(')?;
-    name.contains("var").then_some((name, length.parse().ok()?))
+/// The name of a native type, and its size: `time(3) with time zone` has 3. A type without one has the largest.
+fn sized(native: &str) -> (String, u32) {
+    let parts = || {
+        let (start, rest) = native.split_once('(')?;
+        let (size, end) = rest.split_once(')')?;
+        Some((format!("{start}{end}"), size.parse().ok()?))
+    };
+    parts().unwrap_or_else(|| (native.into(), u32::MAX))
+}
+
+/// Whether a native type holds all values of another, and spells them alike.
+fn holds_native(long: &str, short: &str) -> bool {
+    const GROWING: [&[&str]; 4] = [
+        &["smallint[]", "integer[]", "bigint[]", "numeric[]"],
+        &["character varying", "text"],
+        &["character varying[]", "text[]"],
+        &["bit", "bit varying"],
+    ];
+    let ((long, room), (short, size)) = (sized(long), sized(short));
+    // PostgreSQL's times lose their trailing zeros, and MySQL's do not.
+    let has_sizes = long.contains("var") || long.contains("time zone") || long.starts_with("interval");
+    let follows =
+        |names: &&[&str]| names.iter().skip_while(|name| **name != short).skip(1).any(|name| *name == long);
+    room >= size && (long == short && has_sizes || GROWING.iter().any(follows))
 }
 
 /// A column for the values of both, with the name of the first. It has no native type unless one of theirs serves.
@@ -177,9 +199,10 @@ pub fn wider(one: &Field, other: &Field) -> Field {
     };
     let is_long_enough = |(long, short): &(&Field, &Field)| is_long_number(long) && holds_digits(long, short);
     let number = [(one, other), (other, one)].into_iter().find(is_long_enough).map(|(long, _)| long);
-    let native = match bounded(&one.native).zip(bounded(&other.native)) {
+    let native = match ty {
         _ if one.native == other.native && one.ty == other.ty => one.native.clone(),
-        Some((own, others)) if own.0 == others.0 => if own > others { one } else { other }.native.clone(),
+        Type::String | Type::Bytes if holds_native(&one.native, &other.native) => one.native.clone(),
+        Type::String | Type::Bytes if holds_native(&other.native, &one.native) => other.native.clone(),
         _ => [one, other]
             .into_iter()
             .find(serves)

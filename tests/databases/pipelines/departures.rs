@@ -1,0 +1,73 @@
+//! Tables and partitions that are dropped, renamed or emptied, while their copies stay.
+
+use super::{Pipeline, pair};
+use crate::servers::database::Product;
+
+fn last_changes_arrive(product: Product) {
+    let Some((source, target)) = pair(product) else { return };
+    for table in ["a", "b", "c", "d"] {
+        source.run(&format!(
+            "CREATE TABLE {table} (id INT PRIMARY KEY, v INT); INSERT INTO {table} VALUES (1, 1), (2, 2)"
+        ));
+    }
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 4 following");
+    pipeline.await_checkpoint();
+    let change = |table: &str, then: &str| {
+        source.run(&format!(
+            "DELETE FROM {table} WHERE id = 1; UPDATE {table} SET v = 20; INSERT INTO {table} VALUES (3, 3); {then}"
+        ))
+    };
+    let await_last_rows = |pipeline: &mut Pipeline, table: &str| {
+        pipeline.wait_for(&format!(".{table}' was dropped or renamed"));
+        pipeline.await_rows(table, "id, v", &["2|20", "3|3"]);
+    };
+    change("a", "DROP TABLE a");
+    await_last_rows(&mut pipeline, "a");
+    change("b", "ALTER TABLE b RENAME TO e; DELETE FROM e WHERE id = 2");
+    await_last_rows(&mut pipeline, "b");
+    pipeline.await_equal("e");
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    change("c", "DROP TABLE c, e");
+    change("d", "ALTER TABLE d RENAME TO f; DELETE FROM f; DROP TABLE f");
+    pipeline.start();
+    await_last_rows(&mut pipeline, "c");
+    await_last_rows(&mut pipeline, "d");
+    assert!(!pipeline.output().contains("may lack"));
+}
+
+#[test]
+fn the_copy_of_a_table_that_leaves_postgres_gets_its_last_changes() {
+    last_changes_arrive(Product::Postgres);
+}
+
+#[test]
+fn the_copy_of_a_table_that_leaves_mysql_gets_its_last_changes() {
+    last_changes_arrive(Product::Mysql);
+}
+
+#[test]
+fn a_target_keeps_rows_only_if_its_source_has_lost_some() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run(
+        "CREATE TABLE t (id INT PRIMARY KEY, at timestamp) PARTITION BY RANGE (id);
+         CREATE TABLE t0 PARTITION OF t FOR VALUES FROM (0) TO (9); CREATE TABLE t1 PARTITION OF t FOR VALUES FROM (9) TO (99);
+         INSERT INTO t VALUES (1, '2020-01-02')",
+    );
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("VACUUM FULL t");
+    pipeline.wait_for("has no row that its source lacks");
+    source.run("ALTER TABLE t ALTER at TYPE timestamptz");
+    pipeline.await_rows("t", "pg_typeof(at)", &["timestamp with time zone"]);
+    // The row is lost before the target has it.
+    source.run("INSERT INTO t VALUES (10); TRUNCATE t; INSERT INTO t VALUES (1)");
+    pipeline.await_rows("t", "id", &[1, 10]);
+    pipeline.await_checkpoint();
+    source.run("ALTER TABLE t ADD n INT DEFAULT 7");
+    pipeline.wait_for("still keeps all rows");
+    pipeline.await_rows("t", "id, n", &["1|7", "10|NULL"]);
+}
