@@ -50,6 +50,8 @@ ADJACENT = f"""SELECT a.s, b.n FROM {PAIRS} AND b.ts <= a.ts
 LAST_SEEN = "SELECT k, (SELECT MAX(ts) FROM (SELECT ts FROM t1 WHERE k = a.k UNION ALL SELECT ts FROM t2 WHERE n = a.n)) AS m FROM t0 a"
 LISTED = "SELECT k FROM t0 a WHERE s IN (SELECT s FROM t1 WHERE k = a.k UNION SELECT s FROM t2)"
 COMMON = "SELECT k, (SELECT COUNT(*) FROM (SELECT s FROM t1 WHERE k = a.k INTERSECT SELECT s FROM t2)) AS c FROM t0 a"
+LINKED = """SELECT k, (SELECT COUNT(*) FROM t0 b WHERE (b.k = a.k OR b.n = a.n) AND b.ts BETWEEN a.ts - INTERVAL '1' DAY AND a.ts) AS c
+    FROM t0 a"""
 WATCHED = "SELECT a.n, b.k FROM t0 a LEFT JOIN t1 b ON 'paid for ' || a.s || ', thanks' LIKE '%' || b.s || ',%'"
 
 
@@ -278,6 +280,7 @@ QUERIES = [
     ("sets: `IN` a key's own list or a common one", "hot", LISTED),
     ("sets: a count of an `INTERSECT` with a common list", "hot", COMMON),
     ("sets: that count in batch mode", "batch", COMMON),
+    ("sets: the last day's rows with either of two keys, in batch mode", "batch", LINKED),
     ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same beside a narrow inequality", "even", f"{WATCHED} AND b.n < 3 - a.n"),
     ("words: the first join of changes", "changes", WATCHED),

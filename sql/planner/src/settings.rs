@@ -193,7 +193,7 @@ impl Revision {
     /// An as-of join makes no pairs if it asks for the least distance, or that no row lies between the two. Nor do
     /// aggregates over several ranges.
     pub(crate) const FINDS_NEAREST_PARTNERS: Revision = Revision(26);
-    /// The inputs of a set operation in a subquery are not paired with the outer values.
+    /// The inputs of a set operation in a subquery are not paired with the outer values, nor are the branches of an aggregate's `OR`.
     pub(crate) const SPLITS_SETS: Revision = Revision(27);
 
     fn unnumbered() -> Self {

@@ -1,4 +1,4 @@
-//! Set operations in correlated subqueries, against plans that pair each input with the outer values.
+//! Set operations and disjunctions in correlated subqueries, against plans that pair each input with the outer values.
 
 use crate::harness::{BATCH, FOUR_TASKS, STREAMING, Way, check_all};
 use crate::pairs::{plan, same_as_without_rules};
@@ -89,4 +89,40 @@ fn an_input_without_outer_values_is_searched() {
     for query in [&queries[1], &divided].into_iter().chain(&others) {
         same_as_without_rules(query, &[&BATCH, &STREAMING]).unwrap();
     }
+}
+
+#[test]
+fn each_branch_of_an_or_is_aggregated_by_itself() {
+    let of = |calls: &str, condition: &str| {
+        format!("SELECT id, (SELECT {calls} FROM u b WHERE {condition}) FROM t a")
+    };
+    let (either, sums) = (
+        "(b.k = a.k OR b.x = a.x)",
+        "COUNT(*) * 1000 + COALESCE(SUM(m), 0.5) + COALESCE(AVG(x) + MAX(id), 0)",
+    );
+    let extremes = [
+        of("MAX(ts)", either),
+        of("MIN(m) + MAX(x)", "b.s = a.s AND (b.k = a.k OR b.x = a.k AND b.id > 50 OR b.id = a.id)"),
+    ];
+    check(&extremes, &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    let totals = [
+        of(sums, either),
+        of("SUM(x)", "(b.k = a.k OR b.x = a.k) AND b.id > 110"),
+        of("COUNT(m)", "b.k IS NOT DISTINCT FROM a.k AND b.s = a.s OR b.x = a.x"),
+    ];
+    check(&totals, &[&BATCH]);
+    let ranges = ["b.ts < a.ts", "b.ts BETWEEN a.ts - INTERVAL '2' SECOND AND a.ts"];
+    crate::pairs::check(&ranges.map(|range| of(sums, &format!("{either} AND {range}"))), "Over", &[&BATCH]);
+    same_as_without_rules(&totals[0], &[&STREAMING]).unwrap();
+}
+
+#[test]
+fn a_union_without_outer_values_keeps_its_key() {
+    let query = "EXPLAIN SELECT * FROM e a WHERE NOT EXISTS
+        (SELECT * FROM (SELECT k, x FROM e UNION SELECT 1, x FROM e) b WHERE b.k = a.k AND b.x < a.x)";
+    let plan = STREAMING
+        .table("CREATE TABLE e (k INT, x INT) WITH ('connector' = 'datagen');", query)
+        .unwrap()
+        .concat();
+    assert!(plan.contains("DynamicFilter"), "{plan}");
 }

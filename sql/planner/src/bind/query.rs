@@ -199,6 +199,7 @@ impl Binder<'_> {
 }
 
 /// `INTERSECT` or `EXCEPT` over the union of both sides, whose last column is 1 for the left one.
+/// `rules::decorrelation` recognises this shape.
 fn compare_counts(both: Rel, intersects: bool, is_all: bool, span: Span) -> Result<Rel> {
     let mut keys = both.columns();
     let (is_left, width) = (keys.pop(), keys.len());

@@ -14,6 +14,7 @@ mod others;
 mod outer;
 mod paired;
 mod periods;
+mod pieces;
 mod pushdown;
 mod remove;
 mod running;

@@ -67,7 +67,7 @@ impl Outer<'_> {
             }
         };
         // What follows the aggregate is computed after the join, so that it also sees the outer rows without a group.
-        let (joined, results) = match self.aggregates_of_union(&left, below, calls)? {
+        let (joined, results) = match self.aggregated_in_pieces(&left, below, calls)? {
             Some(both) => both,
             None => self.aggregated(left, below, calls)?,
         };
