@@ -158,6 +158,8 @@ pub struct Scan {
     pub columns: Vec<Column>,
     pub key: Vec<usize>,
     pub is_upsert: bool,
+    /// See [`Table::is_gone`].
+    pub is_gone: bool,
 }
 
 /// The attempt of the job that reads a log.
@@ -292,7 +294,7 @@ impl<D: Followed> Upstream for Opened<D> {
             } else {
                 self.pattern.startup
             },
-            follower: Some(Follower { scan: at, inbox: inbox.clone() }),
+            follower: Some(Follower { scan: at, is_gone: scan.is_gone, inbox: inbox.clone() }),
             ..named(&self.pattern, &scan.name)
         };
         let (tables, settings) =

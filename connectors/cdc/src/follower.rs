@@ -66,6 +66,7 @@ impl Inbox {
 #[derive(Clone, Debug)]
 pub struct Follower {
     pub(crate) scan: usize,
+    pub(crate) is_gone: bool,
     pub(crate) inbox: Arc<Inbox>,
 }
 

@@ -237,6 +237,12 @@ impl Table {
         exact.or_else(|| names.position(|name| name.eq_ignore_ascii_case(wanted)))
     }
 
+    /// Whether a pipeline only wants the last changes of a table that was dropped or renamed.
+    #[doc(hidden)]
+    pub fn is_gone(&self) -> bool {
+        self.follower.as_ref().is_some_and(|follower| follower.is_gone)
+    }
+
     /// Whether the job keeps rows that the server has lost without events.
     #[doc(hidden)]
     pub fn skips_truncations(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use super::{Pipeline, pair};
 use crate::servers::database::Product;
+use crate::servers::sql::eventually;
 
 fn last_changes_arrive(product: Product) {
     let Some((source, target)) = pair(product) else { return };
@@ -46,6 +47,56 @@ fn the_copy_of_a_table_that_leaves_postgres_gets_its_last_changes() {
 #[test]
 fn the_copy_of_a_table_that_leaves_mysql_gets_its_last_changes() {
     last_changes_arrive(Product::Mysql);
+}
+
+#[test]
+fn a_name_may_return_while_the_last_changes_of_its_table_are_read() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    for table in ["b", "o_1", "o_2", "slow"] {
+        source
+            .run(&format!("CREATE TABLE {table} (id INT PRIMARY KEY); INSERT INTO {table} VALUES (1), (2)"));
+    }
+    let mut pipeline = Pipeline::new(&source, &target, "pipeline:\n  route-mode: first_match");
+    pipeline.start();
+    pipeline.wait_for("tables: 4 following");
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    let (copy, name) = (target.database(), target.name());
+    // The sink waits at this table until the test lets it go on.
+    copy.run(&format!(
+        "CREATE TABLE {name}.gate (); CREATE FUNCTION {name}.wait() RETURNS trigger LANGUAGE plpgsql AS
+         'BEGIN WHILE NOT EXISTS (SELECT FROM {name}.gate) LOOP PERFORM pg_sleep(0.05); END LOOP; RETURN NEW; END';
+         CREATE TRIGGER waits BEFORE INSERT ON {name}.slow FOR EACH ROW EXECUTE FUNCTION {name}.wait()"
+    ));
+    source.run("INSERT INTO slow VALUES (3)");
+    source.run(
+        "ALTER TABLE b RENAME TO c; INSERT INTO c VALUES (3); DELETE FROM c WHERE id = 1; DROP TABLE o_1",
+    );
+    pipeline.start();
+    let sleeping =
+        "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()";
+    eventually(|| copy.rows(sleeping), vec!["1".to_string()]);
+    source.run("ALTER TABLE c RENAME TO b; INSERT INTO b VALUES (4); CREATE TABLE o_1 (id INT PRIMARY KEY); INSERT INTO o_1 VALUES (9)");
+    copy.run(&format!("INSERT INTO {name}.gate DEFAULT VALUES"));
+    pipeline.await_equal("b");
+    pipeline.wait_for("keeps those rows");
+    pipeline.await_rows("o", "id", &[1, 1, 2, 2, 9]);
+}
+
+#[test]
+fn a_table_that_is_gone_gets_no_new_target_and_names_what_it_may_lack() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run("CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY)");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 2 following");
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    source.run("ALTER TABLE b ADD v INT; INSERT INTO b VALUES (1); DROP TABLE a, b");
+    target.database().run(&format!("DROP TABLE {}.a", target.name()));
+    pipeline.start();
+    pipeline.wait_for("cannot read the last changes of table 'public.b'");
+    assert_eq!(target.rows("a", "id"), None);
 }
 
 #[test]

@@ -178,7 +178,7 @@ impl Catalog {
         all.retain(|(_, schema, name)| is_wanted(schema, name));
         let mut catalog = Catalog { tables: BTreeMap::new(), matches: Vec::new() };
         let by_name = HashMap::<_, _>::from_iter(all.iter().map(|one| ((&*one.1, &*one.2), one)));
-        for (at, scan) in scans.iter().enumerate() {
+        for (at, scan) in scans.iter().enumerate().filter(|(_, scan)| !scan.is_gone()) {
             // A pipeline has a scan for each table, by its exact name.
             let own = scan
                 .follower
@@ -204,10 +204,6 @@ impl Catalog {
             Ok(())
         })?;
         Ok(catalog)
-    }
-
-    pub fn has_table_for(&self, scan: usize) -> bool {
-        self.matches.binary_search_by_key(&scan, |(own, _)| *own).is_ok()
     }
 
     /// Runs a query in which `OIDS` are the tables, and whose first column is one of them.

@@ -241,9 +241,8 @@ impl<'a> Changes<'a> {
         for (at, table) in self.tables.iter().enumerate().filter(|(_, table)| is_own(table)) {
             let scans = &self.capture.tables;
             let scan = scan_position(scans, &table.scan, at).ok_or_else(malformed)?;
-            let is_renamed = (scans[scan].namespace.text(), scans[scan].pattern.text())
-                != (&relation.schema, &relation.name);
-            if is_renamed && scans[scan].follower.is_some() && !self.catalog.has_table_for(scan) {
+            let name = (scans[scan].namespace.text(), scans[scan].pattern.text());
+            if scans[scan].is_gone() && name != (&relation.schema, &relation.name) {
                 continue;
             }
             let database = &self.capture.settings[scan].login.database;

@@ -59,8 +59,7 @@ pub fn tables(
     problems: &mut Problems,
 ) -> Result<()> {
     for (at, scan) in scans.iter().enumerate() {
-        // A pipeline reads the last changes of a table that is gone.
-        if scan.follower.is_none() && !catalog.has_table_for(at) {
+        if !scan.is_gone() && catalog.matches.iter().all(|(scan, _)| *scan != at) {
             problems.add(
                 format!(
                     "no table matches '{}' in the schema '{}'",

@@ -447,7 +447,7 @@ impl<'a> Session<'a> {
                 tables.push(known.left_out());
                 continue;
             }
-            if found.is_none() && (scans[at].follower.is_none() || catalog.has_table_for(at)) {
+            if found.is_none() && !scans[at].is_gone() {
                 let gone = format!("the table '{}' was dropped, renamed or made anew", known.name);
                 if is_unread || scans[at].namespace.is_name() && scans[at].pattern.is_name() {
                     return Err(Error::configuration(format!(

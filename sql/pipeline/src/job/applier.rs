@@ -216,7 +216,7 @@ fn survivors(
     }
     let shards = tables.links.iter().enumerate().take_while(|_| !deletes.is_empty());
     for (own, Link { conversion, state, .. }) in
-        shards.filter(|(_, link)| link.target == target && !tables.skips(link))
+        shards.filter(|(_, link)| link.target == target && !tables.skips(link) && !link.state.is_gone)
     {
         let is_rival = |at: usize| {
             (at != own || !conversion.is_unique())

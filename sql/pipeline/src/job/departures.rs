@@ -40,14 +40,15 @@ impl Session<'_> {
         let (pipeline, mut dropped) = (&*self.task.pipeline, Vec::new());
         for state in lost {
             let name = &state.source.name;
-            if !pipeline.wants(name) || !self.inspector.tables(&|own| own == name)?.is_empty() {
+            let is_listed = pipeline.wants(name) && !self.inspector.tables(&|own| own == name)?.is_empty();
+            if !pipeline.wants(name) || is_listed && !state.is_gone {
                 self.say(format!(
                     "table '{name}' is no longer copied to '{}', which keeps its rows until a table is read into it again",
                     state.target
                 ));
                 continue;
             }
-            if !self.inspector.is_gone(name)? {
+            if !is_listed && !self.inspector.is_gone(name)? {
                 return Err(Error::configuration(format!("the user may no longer see the table '{name}'"))
                     .with_remedy("grant SELECT on it, or add it to 'tables.exclude'"));
             }

@@ -1,6 +1,8 @@
-//! The log may still have changes of a table that is gone. If its copy stays, the table stays in the plan until those are read.
+//! The log may still have changes of a table that is gone. If its copy stays, the table *drains*: it stays in the plan until
+//! those are read. A table that takes its name meanwhile is copied only after that.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 use flott_cdc::follow::SourceTable;
 use flott_connector_base::mirror::TableName;
@@ -8,12 +10,12 @@ use flott_schema::Result;
 
 use super::state::{LinkState, Phase};
 use super::supervisor::Session;
-use crate::definition::Change;
+use crate::definition::{Behavior, Change};
 use crate::plan::Plan;
 
-/// For each such table, a position of the log after its last change.
 #[derive(Default)]
 pub(super) struct Draining {
+    /// For each table, a position of the log after its last change.
     ends: BTreeMap<TableName, u64>,
     /// An error may come from a query of such a table.
     pub has_failed: bool,
@@ -30,7 +32,7 @@ impl Session<'_> {
         self.may_commit() && self.log.as_ref().and_then(|log| log.position()) >= Some(end)
     }
 
-    /// Whether such a table is to leave the plan: its changes are read, or it would need a snapshot.
+    /// Whether a table is to leave the plan: its changes are read, or it would need a snapshot.
     pub(super) fn has_drained(&self) -> bool {
         let is_over = |state: &LinkState| {
             let end = self.draining.ends.get(&state.source.name);
@@ -39,47 +41,71 @@ impl Session<'_> {
         !self.draining.ends.is_empty() && self.tables.links.iter().any(|link| is_over(&link.state))
     }
 
+    /// Whether the links of one table can go on as they are. An edit may have changed its rules, or the user dropped its target.
+    fn can_drain(&mut self, links: &[&LinkState]) -> Result<bool> {
+        let alone =
+            Plan::new(&self.task.pipeline, &*self.mirror, vec![(SourceTable::clone(&links[0].source), 0)])?;
+        let planned = alone.links.iter().map(|link| (&alone.targets[link.target].name, link.shape.rule));
+        let mut can_drain =
+            BTreeSet::from_iter(planned) == links.iter().map(|link| (&link.target, link.rule)).collect();
+        for link in links {
+            can_drain = can_drain
+                && link.phase == Phase::Following
+                && (self.tables.is_stream || self.applier.client()?.describe(&link.target)?.is_some());
+        }
+        Ok(can_drain)
+    }
+
     /// The plan for the `sources`, and for the tables of `links` that drain. Also returns whether one has begun to.
     pub(super) fn plan(
         &mut self,
-        sources: Vec<(SourceTable, u64)>,
+        mut sources: Vec<(SourceTable, u64)>,
         links: &[LinkState],
     ) -> Result<(Plan, bool)> {
         let (pipeline, before) = (&*self.task.pipeline, std::mem::take(&mut self.draining));
+        let present = BTreeSet::from_iter(sources.iter().map(|(source, _)| &source.name));
+        let mut gone = BTreeMap::<_, Vec<_>>::new();
+        for link in links.iter().filter(|link| link.is_gone || !present.contains(&link.source.name)) {
+            gone.entry(&link.source.name).or_default().push(link);
+        }
+        gone.retain(|name, _| pipeline.wants(name));
+        if sources.extract_if(.., |(source, _)| gone.contains_key(&source.name)).count() > 0 {
+            (self.digest, self.next_look) = (None, Instant::now());
+        }
         let copies_stay =
             !pipeline.policy.allows(Change::DropTable) || self.tables.is_stream || self.tables.are_shared;
-        let present = BTreeSet::from_iter(sources.iter().map(|(source, _)| &source.name));
-        let is_due = |link: &&LinkState| {
-            let name = &link.source.name;
-            !present.contains(name)
-                && pipeline.wants(name)
-                && before.ends.get(name).is_none_or(|end| !self.has_passed(*end))
-        };
-        let due =
-            Vec::from_iter(links.iter().filter(|_| copies_stay && pipeline.is_endless()).filter(is_due));
-        if due.is_empty() {
+        if gone.is_empty()
+            || !copies_stay
+            || !pipeline.is_endless()
+            || pipeline.policy.behavior == Behavior::Exception
+        {
             return Ok((Plan::new(pipeline, &*self.mirror, sources)?, false));
         }
-        let plan = Plan::new(pipeline, &*self.mirror, sources.clone())?;
-        let can_drain = |link: &&&LinkState| {
-            link.phase == Phase::Following && !(before.has_failed && before.has(&link.source.name))
-        };
-        let gone =
-            BTreeMap::from_iter(due.iter().filter(can_drain).map(|link| (&link.source.name, &link.source)));
-        let all = gone.values().map(|source| (SourceTable::clone(source), 0)).chain(sources).collect();
-        // Another table may need the target of one that is gone.
-        let longer =
-            Plan::new(pipeline, &*self.mirror, all).ok().filter(|it| it.skipped.len() == plan.skipped.len());
-        let end = self.inspector.end()?;
-        for name in gone.into_keys().filter(|_| longer.is_some()) {
-            self.draining.ends.insert(name.clone(), before.ends.get(name).copied().unwrap_or(end));
+        // A table that has only now gone explains an error too.
+        let has_failed = before.has_failed && gone.keys().all(|name| before.has(name));
+        let (plan, now) = (Plan::new(pipeline, &*self.mirror, sources.clone())?, self.inspector.end()?);
+        let mut due = Vec::new();
+        for (name, links) in gone {
+            let end = before.ends.get(name).copied();
+            if end.is_some_and(|end| self.has_passed(end))
+                && links.iter().all(|link| link.phase == Phase::Following)
+            {
+                continue;
+            }
+            due.push(name);
+            if !has_failed && self.can_drain(&links)? {
+                self.draining.ends.insert(name.clone(), end.unwrap_or(now));
+                sources.push((SourceTable::clone(&links[0].source), 0));
+            }
         }
-        for LinkState { source, target, .. } in due {
-            if !self.draining.has(&source.name) {
-                self.say(format!(
-                    "table '{}' is gone before the job has read all its rows and changes, so '{target}' may lack some",
-                    source.name
-                ));
+        // Another table may need the target of one that is gone.
+        let longer = Plan::new(pipeline, &*self.mirror, sources)
+            .ok()
+            .filter(|it| it.skipped.len() == plan.skipped.len());
+        self.draining.ends.retain(|_, _| longer.is_some());
+        for name in due {
+            if !self.draining.has(name) {
+                self.say(format!("the job cannot read the last changes of table '{name}', which is gone; its copy may lack some"));
             }
         }
         let has_begun = self.draining.ends.keys().any(|name| !before.has(name));

@@ -66,7 +66,15 @@ impl Session<'_> {
             }
             Event::Emptied(cause) if !policy.allows(Change::TruncateTable) => {
                 self.keep_rows(self.tables.links[at].target, &source.name.clone(), cause)?;
-                self.tables.links[at].state.last_change = Some((now_ms(), cause.clone()));
+                let link = &mut self.tables.links[at];
+                link.state.last_change = Some((now_ms(), cause.clone()));
+                if link.is_waiting() {
+                    // Only its snapshot would have had all that the log delivers meanwhile.
+                    let name = link.state.source.name.clone();
+                    self.say(format!(
+                        "table '{name}' has lost rows before the job could read it again, so the kept rows may lack their last changes"
+                    ));
+                }
                 return Ok(());
             }
             Event::Emptied(cause) => {
@@ -100,7 +108,8 @@ impl Session<'_> {
     }
 
     pub(super) fn keep_rows(&mut self, at: usize, source: &TableName, cause: &str) -> Result<()> {
-        let can_check = !self.tables.is_stream && !self.tables.are_shared;
+        let can_check =
+            !self.tables.is_stream && !self.tables.are_shared && self.task.pipeline.copies_old_rows();
         let target = &mut self.tables.targets[at];
         target.pause();
         // The table or partition may have been empty, or only rewritten.

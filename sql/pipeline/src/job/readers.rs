@@ -42,7 +42,7 @@ pub enum Kind {
     Snapshot(Origin, Filtered),
     /// Removes the target's rows that none of its sources has.
     Sweep,
-    /// Only finds whether there are such rows.
+    /// Only ends with an error if there is such a row.
     Check,
 }
 
@@ -57,7 +57,6 @@ pub struct Work {
     /// How far the supervisor has dealt with the log.
     position: AtomicU64,
     has_repeated_keys: AtomicBool,
-    has_other_rows: AtomicBool,
     stop: Stop,
     outcome: Mutex<Outcome>,
     pub began: Instant,
@@ -80,7 +79,7 @@ impl Work {
         progress: Option<Arc<[u8]>>,
         parts: Option<Vec<Part>>,
     ) -> Arc<Self> {
-        let (outcome, (touched, position, has_repeated_keys, has_other_rows, stop)) =
+        let (outcome, (touched, position, has_repeated_keys, stop)) =
             (Mutex::new(Outcome { parts, open: 1, ..Outcome::default() }), Default::default());
         Arc::new(Work {
             kind,
@@ -89,7 +88,6 @@ impl Work {
             touched,
             position,
             has_repeated_keys,
-            has_other_rows,
             stop,
             outcome,
             began: Instant::now(),
@@ -134,9 +132,8 @@ impl Work {
         )
     }
 
-    /// Of a check that is done.
-    pub fn has_found_no_other_row(&self) -> bool {
-        matches!(self.kind, Kind::Check) && !self.has_other_rows.load(Ordering::Acquire)
+    pub fn is_check(&self) -> bool {
+        matches!(self.kind, Kind::Check)
     }
 
     pub fn is_done(&self) -> Result<bool> {
@@ -357,18 +354,15 @@ impl Reader {
                 }
             }
             let (mut gone, mut count) = (Vec::new(), 0);
-            let scanned = mirror.scan(&keys, &mut |rows| {
+            mirror.scan(&keys, &mut |rows| {
                 let own = work.sources[0].hasher.hashes(&keys.columns, &rows, &keys.key)?;
-                let is_other = |key: &u64| key % passes == pass && present.binary_search(key).is_err();
-                if matches!(work.kind, Kind::Check) {
+                let is_gone = |key: &u64| key % passes == pass && present.binary_search(key).is_err();
+                if work.is_check() {
                     let touched = work.touched.read().unwrap_or_else(PoisonError::into_inner);
-                    if own.iter().any(|key| is_other(key) && !touched.contains(key)) {
-                        work.has_other_rows.store(true, Ordering::Release);
-                        return Err(cancelled());
-                    }
-                    return work.stop.check();
+                    let has_row = own.iter().any(|key| is_gone(key) && !touched.contains(key));
+                    return if has_row { Err(cancelled()) } else { work.stop.check() };
                 }
-                let rows = retained(rows, |row| is_other(&own[row]))?;
+                let rows = retained(rows, |row| is_gone(&own[row]))?;
                 count += rows.len();
                 gone.extend(Some(rows).filter(|rows| !rows.is_empty()));
                 if count >= mirror.traits().snapshot_rows || gone.len() >= PARTS_MAX as usize {
@@ -376,11 +370,7 @@ impl Reader {
                     self.delete(work, std::mem::take(&mut gone))?;
                 }
                 work.stop.check()
-            });
-            if work.has_other_rows.load(Ordering::Acquire) {
-                return Ok(());
-            }
-            scanned?;
+            })?;
             self.delete(work, gone)?;
         }
         Ok(())

@@ -498,6 +498,7 @@ impl Session<'_> {
                 may_lack_columns: false,
                 rows: 0,
                 last_change,
+                is_gone: false,
             };
             self.tables.targets[link.target].pause();
             self.tables.links.push(Link {
@@ -554,6 +555,7 @@ impl Session<'_> {
         };
         (own.state.source, own.state.rule) = (link.source.clone(), link.shape.rule);
         own.state.may_lack_columns &= state.phase != Phase::Following;
+        own.state.is_gone = self.draining.has(&link.source.name);
         own.state.tolerated.extend(drift.harmless);
         own.is_fresh |= is_created;
         if is_replaced {

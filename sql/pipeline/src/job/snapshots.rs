@@ -86,17 +86,21 @@ impl Session<'_> {
             }
         }
         for target in &mut self.tables.targets {
-            let failed = |error: Error| error.at(format!("removing stale rows of '{}'", target.state.name));
-            if target.sweep.as_ref().map_or(Ok(false), |work| work.is_done()).map_err(failed)? {
-                if target.sweep.take().is_some_and(|work| work.has_found_no_other_row()) {
+            let (Some(work), name) = (&target.sweep, &target.state.name) else { continue };
+            match work.is_done() {
+                Ok(false) => continue,
+                Ok(true) if work.is_check() => {
+                    notices::say(&format!("the target '{name}' has no row that its source lacks"));
                     target.state.keeps_rows = false;
-                    notices::say(&format!(
-                        "the target '{}' has no row that its source lacks",
-                        target.state.name
-                    ));
                 }
-                (target.state.must_sweep, target.sweeps_first, target.may_keep_none) = (false, false, None);
+                // If a check fails for any reason, the target keeps its rows.
+                Err(error) if !work.is_check() => {
+                    return Err(error.at(format!("removing stale rows of '{name}'")));
+                }
+                _ => {}
             }
+            (target.sweep, target.state.must_sweep) = (None, false);
+            (target.sweeps_first, target.may_keep_none) = (false, None);
         }
         Ok(())
     }

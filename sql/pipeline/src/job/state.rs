@@ -64,6 +64,9 @@ pub struct LinkState {
     pub rows: u64,
     /// The time in milliseconds since 1970, and what happened.
     pub last_change: Option<(i64, String)>,
+    /// Its table was dropped or renamed, and drains. It is stored after all else.
+    #[serde(skip)]
+    pub is_gone: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -93,7 +96,8 @@ impl State {
     pub fn encode(&self) -> Vec<u8> {
         let indexes = Vec::from_iter(self.links.iter().map(|link| &link.source.key_index));
         let mut bytes = vec![VERSION];
-        postcard::to_extend(&(self, indexes, &self.history), &mut bytes)
+        let gone = Vec::from_iter((0..self.links.len()).filter(|at| self.links[*at].is_gone));
+        postcard::to_extend(&(self, indexes, &self.history, gone), &mut bytes)
             .expect("the state is plain data, which postcard writes");
         bytes
     }
@@ -105,7 +109,16 @@ impl State {
             let (indexes, rest): (Vec<Option<KeyIndex>>, _) =
                 postcard::take_from_bytes(rest).map_err(|_| unreadable())?;
             if !rest.is_empty() {
-                state.history = postcard::from_bytes(rest).map_err(|_| unreadable())?;
+                let (history, rest) = postcard::take_from_bytes(rest).map_err(|_| unreadable())?;
+                state.history = history;
+                let gone: Vec<usize> = if rest.is_empty() {
+                    Vec::new()
+                } else {
+                    postcard::from_bytes(rest).map_err(|_| unreadable())?
+                };
+                for at in gone {
+                    state.links.get_mut(at).ok_or_else(unreadable)?.is_gone = true;
+                }
             }
             for (link, index) in state.links.iter_mut().zip(indexes) {
                 Arc::make_mut(&mut link.source).key_index = index;
@@ -159,6 +172,7 @@ mod tests {
             may_lack_columns: true,
             rows: 300,
             last_change: Some((1_700_000_000_000, "dropped 'note'".into())),
+            is_gone: false,
         };
         let known = Known {
             columns: vec![Field::new("id", Type::Int, "")],
@@ -197,6 +211,10 @@ mod tests {
         state.history =
             History { claimed: name("a"), commits: vec![7], former_links: vec![(name("b"), name("c"))] };
         let with_history = [&with_indexes, &b"\x01s\x01a\x01\x07\x01\x01s\x01b\x01s\x01c"[..]].concat();
-        assert_eq!((state.encode(), State::decode(&with_history).unwrap()), (with_history, state));
+        assert_eq!(State::decode(&with_history).unwrap(), state);
+
+        state.links[2].is_gone = true;
+        let with_gone = [&with_history, &b"\x01\x02"[..]].concat();
+        assert_eq!((state.encode(), State::decode(&with_gone).unwrap()), (with_gone, state));
     }
 }

@@ -99,6 +99,7 @@ impl Tables {
             columns: link.conversion.columns.clone(),
             key: link.conversion.source_key.clone(),
             is_upsert: self.is_upsert(link),
+            is_gone: link.state.is_gone,
         };
         self.links.iter().map(scan).collect()
     }
