@@ -31,7 +31,7 @@ fn last_changes_arrive(product: Product) {
     pipeline.await_equal("e");
     pipeline.await_checkpoint();
     pipeline.kill();
-    change("c", "DROP TABLE c, e");
+    change("c", "DROP TABLE c");
     change("d", "ALTER TABLE d RENAME TO f; DELETE FROM f; DROP TABLE f");
     pipeline.start();
     await_last_rows(&mut pipeline, "c");
@@ -121,4 +121,8 @@ fn a_target_keeps_rows_only_if_its_source_has_lost_some() {
     source.run("ALTER TABLE t ADD n INT DEFAULT 7");
     pipeline.wait_for("still keeps all rows");
     pipeline.await_rows("t", "id, n", &["1|7", "10|NULL"]);
+    pipeline.kill();
+    source.run("UPDATE t SET n = 8; ALTER TABLE t RENAME n TO m; TRUNCATE t");
+    pipeline.start();
+    pipeline.wait_for("the kept rows may lack their last changes");
 }
