@@ -35,6 +35,8 @@ const FORMATS: [&str; 10] = [
     "ogg-json",
 ];
 
+const USUAL_PREFIX: &str = "part";
+
 const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "path",
@@ -64,8 +66,11 @@ const OPTIONS: &[OptionSpec] = &[
         "With `NONE`, the planner does not estimate the table from its files.",
     )
     .default("ALL"),
-    OptionSpec::new("sink.file-prefix", "Begins the names of new files. `INSERT OVERWRITE` refuses it.")
-        .default("part"),
+    OptionSpec::new(
+        "sink.file-prefix",
+        "Begins the names of new files. `INSERT OVERWRITE` refuses any other.",
+    )
+    .default(USUAL_PREFIX),
     OptionSpec::new("scan.dead-letter.path", "A file that gets the bad lines of text files. Flott's own."),
     OptionSpec::new("scan.parallelism", "Tasks that read. Refused for files of changes."),
     OptionSpec::new("parquet.utc-timezone", "Only `true`."),
@@ -221,7 +226,7 @@ fn parse(table: &TableInfo) -> Result<(Reading, Option<Writing>)> {
     let writing = |encoding| {
         let layout = Layout {
             encoding,
-            prefix: prefix.map(String::from),
+            prefix: prefix.filter(|prefix| *prefix != USUAL_PREFIX).map(String::from),
             suffix: format!(".{}", format.name.rsplit('-').next().unwrap_or(format.name)),
             compression: reading.decoding.compression.unwrap_or_default(),
             changelog: reading.changes(),
