@@ -258,6 +258,14 @@ fn debeziums_hexadecimal_bytes_are_read_or_refused() {
 }
 
 #[test]
+fn files_of_changes_take_no_prefix() {
+    let (folder, columns) = (tempdir().unwrap(), [("v", Type::Int)]);
+    let source = Table::file(folder.path(), "debezium-json", &columns, r#"{"op":"c","after":{"v":1}}"#);
+    let sink = Table::files(&folder.path().join("copy"), "debezium-json", &columns);
+    assert_fails(source.copy_to(&sink.with("sink.file-prefix=a")), "they take no prefix");
+}
+
+#[test]
 fn maxwells_update_without_a_long_value_is_refused() {
     let read = |rows: [&str; 2], table: &str| {
         let [first, second] = rows.map(|row| format!(r#"{{"type":"insert","table":"t","data":{row}}}"#));

@@ -68,7 +68,7 @@ const OPTIONS: &[OptionSpec] = &[
     .default("ALL"),
     OptionSpec::new(
         "sink.file-prefix",
-        "Begins the names of new files. `INSERT OVERWRITE` refuses any other.",
+        "Begins the names of new files. `INSERT OVERWRITE` and files of changes refuse any other.",
     )
     .default(USUAL_PREFIX),
     OptionSpec::new("scan.dead-letter.path", "A file that gets the bad lines of text files. Flott's own."),

@@ -8,7 +8,7 @@ use flott_connectors::files::Compression;
 use flott_dataflow::api::DataStream;
 use flott_dataflow::batch::Record;
 use flott_formats::columns::picked;
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 use flott_types::connector::{Changelog, TableInfo};
 
 use crate::compaction::{Compaction, Merger, Rule, Written};
@@ -49,6 +49,12 @@ pub struct Writing {
 impl Writing {
     pub fn new(table: &TableInfo, options: &Options<'_>, target: Target, layout: Layout) -> Result<Self> {
         let Layout { encoding, prefix, suffix, compression, changelog } = layout;
+        if prefix.is_some() && changelog != Changelog::Append {
+            return Err(Error::configuration(
+                "files of changes are read in the order of their names, so they take no prefix",
+            )
+            .with_remedy("remove 'sink.file-prefix'"));
+        }
         let plain = |text: &str| (!text.contains(['/', '\\'])).then(|| text.to_string());
         let suffix = options
             .parsed("sink.file-suffix", "the end of a file's name, such as '.txt'", plain)?
