@@ -281,6 +281,16 @@ fn a_key_of_mysql_outlasts_a_further_index_and_a_new_name() {
     );
     pipeline.await_equal("u");
     pipeline.await_equal("t");
+    source.run("TRUNCATE u; INSERT INTO u VALUES (3, 4, 'o')");
+    pipeline.await_rows("u", "v", &[2, 3, 4]);
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    source.run(
+        "ALTER TABLE u ADD other BIGINT; UPDATE u SET other = u_id + 100;
+         ALTER TABLE u DROP PRIMARY KEY, DROP u_id, ADD PRIMARY KEY (other)",
+    );
+    pipeline.start();
+    pipeline.wait_for("cannot be written by the key ('other')");
 }
 
 #[test]

@@ -210,9 +210,11 @@ impl Session<'_> {
                     && marks.len() == 1
                     && pipeline.policy.allows(Change::DropTable)
                     && !pipeline.shares_targets;
-                let renamed = Vec::from_iter(
-                    own.flat_map(|(_, drift)| drift.iter().flat_map(|drift| drift.renamed.clone())),
-                );
+                // No sweep would remove the rows under a replaced key.
+                let keeps_rows = state.is_some_and(|state| state.keeps_rows);
+                let trusted =
+                    own.flat_map(|(_, drift)| drift).filter(|drift| !(keeps_rows && drift.may_replace_key));
+                let renamed = Vec::from_iter(trusted.flat_map(|drift| drift.renamed.clone()));
                 let mut comment = found.as_ref().map(|found| found.comment.clone());
                 let (mirror, respelled) =
                     (self.mirror.clone(), respelled.get(&at).map_or(&[][..], Vec::as_slice));

@@ -12,6 +12,8 @@ pub struct Drift {
     /// The old and the new name of each.
     pub renamed: Vec<(String, String)>,
     pub renames_key: bool,
+    /// Whether that column may just as well be a new one, with other values.
+    pub may_replace_key: bool,
     pub dropped: Vec<String>,
     /// The columns that were added, dropped or widened, and left all values as they were.
     pub harmless: Vec<String>,
@@ -35,6 +37,12 @@ pub struct Retyped {
     pub is_key: bool,
 }
 
+/// The old column in the same place, if it has the same type and the table as many columns.
+fn in_place<'a>(old: &'a SourceTable, new: &SourceTable, at: usize) -> Option<&'a SourceColumn> {
+    let own = old.columns.get(at)?;
+    (old.columns.len() == new.columns.len() && own.field.ty == new.columns[at].field.ty).then_some(own)
+}
+
 /// Without ids, a column that has another name in the same place, of the table or its key, is taken to be renamed.
 /// The table is read again anyway.
 fn predecessor<'a>(old: &'a SourceTable, new: &SourceTable, at: usize) -> Option<&'a SourceColumn> {
@@ -43,15 +51,13 @@ fn predecessor<'a>(old: &'a SourceTable, new: &SourceTable, at: usize) -> Option
         return old.columns.iter().find(|own| own.id == column.id);
     }
     let is_gone = |own: &&SourceColumn| new.columns.iter().all(|other| other.field.name != own.field.name);
-    let in_place = old
-        .columns
-        .get(at)
-        .filter(|own| old.columns.len() == new.columns.len() && own.field.ty == column.field.ty);
     let in_key = new.key.iter().zip(&old.key).find(|(own, _)| **own == at && old.key.len() == new.key.len());
     let in_key =
         in_key.map(|(_, at)| &old.columns[*at]).filter(|own| keeps_text(&own.field.ty, &column.field.ty));
     let namesake = old.columns.iter().find(|own| own.field.name == column.field.name);
-    namesake.or(in_key.filter(|_| old.id == new.id).filter(is_gone)).or(in_place.filter(is_gone))
+    namesake
+        .or(in_key.filter(|_| old.id == new.id).filter(is_gone))
+        .or(in_place(old, new, at).filter(is_gone))
 }
 
 pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
@@ -74,6 +80,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
             drift.note(format!("renamed '{}' to '{name}'", before.field.name), true);
             drift.renamed.push((before.field.name.clone(), name.clone()));
             drift.renames_key |= is_key;
+            drift.may_replace_key |= is_key && column.id == 0 && in_place(old, new, at) != Some(before);
             drift.has_new_message_keys |= is_key;
         }
         let has_new_values = is_rewritten && before.version != column.version;
