@@ -6,6 +6,7 @@ mod files;
 mod keys;
 mod mending;
 mod random;
+mod rekeying;
 mod schemas;
 mod targets;
 mod types;

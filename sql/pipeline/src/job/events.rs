@@ -41,6 +41,17 @@ impl Session<'_> {
     }
 
     fn judge(&mut self, at: usize, event: &Event) -> Result<()> {
+        if let Event::ColumnDropped(name) = event
+            && self.tables.links[at].had_in_key(name)
+        {
+            let state = &mut self.tables.links[at].state;
+            (state.key_doubt.may_have_new_values, state.may_lack_columns) = (true, true);
+            self.reread(at, format!("its key's column '{name}' was replaced"), true);
+            return Ok(());
+        }
+        if matches!(event, Event::Emptied(_)) && self.tables.skips(&self.tables.links[at]) {
+            self.tables.links[at].state.key_doubt.may_lack_rows = true;
+        }
         let (policy, LinkState { source, tolerated, .. }) =
             (&self.task.pipeline.policy, &self.tables.links[at].state);
         let has_ids = source.id != 0;

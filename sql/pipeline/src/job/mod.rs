@@ -12,6 +12,7 @@ mod departures;
 mod draining;
 mod events;
 mod readers;
+mod rekeying;
 mod schema;
 mod snapshots;
 mod source;

@@ -26,6 +26,7 @@ use flott_types::connector::Lookup;
 use flott_types::held::Net;
 use hashbrown::HashSet;
 
+use super::rekeying::has_other_keys;
 use crate::plan::conversion::{Conversion, Filtered, retained};
 
 /// Of the rows that a thread writes at once.
@@ -44,11 +45,13 @@ pub enum Kind {
     Sweep,
     /// Only ends with an error if there is such a row.
     Check,
+    /// Only ends with an error if the target lacks a key of its sources.
+    KeyCheck,
 }
 
 /// A snapshot of one table, or a sweep of one target.
 pub struct Work {
-    kind: Kind,
+    pub kind: Kind,
     /// At least one, all with the same layout.
     sources: Vec<Arc<Conversion>>,
     /// The capture's, when the work began. `None` where no log is read.
@@ -244,7 +247,7 @@ impl Reader {
             // A commit is in the log before queries see it.
             self.ask(work, |source| source.await_visible(progress, &work.stop))?;
         }
-        if matches!(work.kind, Kind::Sweep | Kind::Check) {
+        if !matches!(work.kind, Kind::Snapshot(..)) {
             return self.sweep(work);
         }
         let (source, known) = (&work.sources[0], lock(&work.outcome).parts.clone());
@@ -353,6 +356,10 @@ impl Reader {
                     work.stop.sleep(LOG_POLL)?;
                 }
             }
+            if matches!(work.kind, Kind::KeyCheck) {
+                self.check_keys(work, &keys, present)?;
+                continue;
+            }
             let (mut gone, mut count) = (Vec::new(), 0);
             mirror.scan(&keys, &mut |rows| {
                 let own = work.sources[0].hasher.hashes(&keys.columns, &rows, &keys.key)?;
@@ -374,6 +381,20 @@ impl Reader {
             self.delete(work, gone)?;
         }
         Ok(())
+    }
+
+    /// `present` has the sorted hashes of the sources' keys.
+    fn check_keys(&self, work: &Work, keys: &Layout, mut present: Vec<u64>) -> Result<()> {
+        present.dedup();
+        let mut is_found = vec![false; present.len()];
+        self.pool.mirror.scan(keys, &mut |rows| {
+            let own = work.sources[0].hasher.hashes(&keys.columns, &rows, &keys.key)?;
+            own.iter().filter_map(|key| present.binary_search(key).ok()).for_each(|at| is_found[at] = true);
+            work.stop.check()
+        })?;
+        let touched = work.touched.read().unwrap_or_else(PoisonError::into_inner);
+        let has_all = present.iter().zip(is_found).all(|(key, is_found)| is_found || touched.contains(key));
+        if has_all { Ok(()) } else { Err(has_other_keys(&keys.name)) }
     }
 
     fn delete(&mut self, work: &Work, keys: Vec<ChangeBatch>) -> Result<()> {

@@ -18,7 +18,7 @@ use flott_types::connector::Lookup;
 
 use super::departures::{FORMER_TARGETS_MAX, rerouted};
 use super::events::refusal;
-use super::state::{LinkState, Phase, State, TargetState};
+use super::state::{KeyDoubt, LinkState, Phase, State, TargetState};
 use super::supervisor::Session;
 use super::tables::{Link, Target, link_name, now_ms};
 use crate::definition::{Behavior, Change, MARK, Policy};
@@ -501,6 +501,7 @@ impl Session<'_> {
                 rows: 0,
                 last_change,
                 is_gone: false,
+                key_doubt: KeyDoubt::unread(),
             };
             self.tables.targets[link.target].pause();
             self.tables.links.push(Link {
@@ -558,8 +559,10 @@ impl Session<'_> {
         (own.state.source, own.state.rule) = (link.source.clone(), link.shape.rule);
         own.state.may_lack_columns &= state.phase != Phase::Following;
         own.state.is_gone = self.draining.has(&link.source.name);
-        own.state.tolerated.extend(drift.harmless);
         own.is_fresh |= is_created;
+        own.doubt_key(&drift);
+        own.state.key_doubt.may_lack_rows |= has_new_rule || is_replaced;
+        own.state.tolerated.extend(drift.harmless);
         if is_replaced {
             own.state.scan = scan;
         }

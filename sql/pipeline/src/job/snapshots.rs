@@ -39,6 +39,7 @@ impl Session<'_> {
         }
         let position = self.log.as_ref().map_or(Some(u64::MAX), |log| log.position());
         tables.works().for_each(|(_, work)| work.note_position(position.unwrap_or(0)));
+        let tables = &self.tables;
         // A stream cannot be swept, so the log must outlast a failure before it gets any row.
         let is_safe = !tables.is_stream
             || self.log.is_none()
@@ -51,7 +52,9 @@ impl Session<'_> {
         let busy = BTreeSet::from_iter(unread.clone().map(|(_, link)| link.target));
         let reads = Vec::from_iter(
             unread
-                .filter(|(_, link)| link.work.is_none() && link.after <= position)
+                .filter(|(_, link)| {
+                    link.work.is_none() && link.after <= position && !self.awaits_key_check(link)
+                })
                 .map(|(at, _)| at)
                 .take(room),
         );
@@ -61,13 +64,16 @@ impl Session<'_> {
             (state.must_sweep || is_doubtful) && sweep.is_none() && !busy.contains(at)
         };
         let sweeps = Vec::from_iter((0..tables.targets.len()).filter(is_due).take(room - reads.len()));
-        if reads.is_empty() && sweeps.is_empty() {
+        let mut key_checks = self.due_key_checks(position);
+        key_checks.truncate(room - reads.len() - sweeps.len());
+        if reads.is_empty() && sweeps.is_empty() && key_checks.is_empty() {
             return Ok(());
         }
         // A restore must not replay the changes that were skipped, over the rows that are read now.
         self.note_progress()?;
         reads.into_iter().try_for_each(|at| self.begin_snapshot(at))?;
         sweeps.into_iter().for_each(|at| self.begin_sweep(at));
+        key_checks.into_iter().for_each(|at| self.begin_key_check(at));
         Ok(())
     }
 
@@ -82,13 +88,21 @@ impl Session<'_> {
             if link.work.as_ref().map_or(Ok(false), |work| work.is_done()).map_err(failed)? {
                 let before = link.state.rows;
                 link.pause();
+                link.state.key_doubt.may_lack_rows = false;
                 (link.state.phase, self.rows) = (Phase::Following, self.rows + link.state.rows - before);
             }
         }
-        for target in &mut self.tables.targets {
+        for (at, target) in self.tables.targets.iter_mut().enumerate() {
             let (Some(work), name) = (&target.sweep, &target.state.name) else { continue };
             match work.is_done() {
                 Ok(false) => continue,
+                done if matches!(work.kind, Kind::KeyCheck) => {
+                    done?;
+                    let links = self.tables.links.iter_mut().filter(|link| link.target == at);
+                    links.for_each(|link| link.state.key_doubt.may_have_new_values = false);
+                    target.sweep = None;
+                    continue;
+                }
                 Ok(true) if work.is_check() => {
                     notices::say(&format!("the target '{name}' has no row that its source lacks"));
                     target.state.keeps_rows = false;
@@ -109,6 +123,7 @@ impl Session<'_> {
         let (clears, progress) =
             (self.tables.clears(&self.tables.links[at]), self.log.as_ref().map(|_| self.progress.clone()));
         let deletes_filtered = self.tables.deletes_filtered(at);
+        self.end_key_doubt(at);
         let link = &mut self.tables.links[at];
         if link.state.phase == (Phase::Waiting { clears: true })
             && self.tables.targets[link.target].state.keeps_rows
@@ -199,7 +214,7 @@ impl Session<'_> {
             notices::say(&format!("flott resync: the pipeline copies no table '{table}'"));
         }
         for at in named {
-            tables.reread(at, true);
+            tables.refill(at);
             let link = &mut tables.links[at];
             tables.targets[link.target].state.keeps_rows = false;
             link.state.last_change = Some((now_ms(), "flott resync".into()));

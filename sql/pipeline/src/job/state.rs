@@ -1,5 +1,5 @@
-//! What checkpoints hold: the state, then a list with the index of each link's key, then the [`History`]. Older checkpoints end
-//! before either.
+//! What checkpoints hold: the state, the index of each link's key, the [`History`], the links that are gone, and the doubts
+//! about keys. An older checkpoint ends after any of these.
 //!
 //! Each change of the state's types needs a new version, and an upgrade from the old one.
 
@@ -9,6 +9,7 @@ use flott_cdc::follow::{KeyIndex, SourceTable};
 use flott_connector_base::mirror::TableName;
 use flott_connector_base::scan::Part;
 use flott_schema::{Error, ErrorKind, Result};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::plan::evolve::Known;
@@ -67,6 +68,19 @@ pub struct LinkState {
     /// Its table was dropped or renamed, and drains. It is stored after all else.
     #[serde(skip)]
     pub is_gone: bool,
+    /// So is this.
+    #[serde(skip)]
+    pub key_doubt: KeyDoubt,
+}
+
+/// Whether a link's rows may have got other keys since its last snapshot began, and whether the target can tell.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct KeyDoubt {
+    pub may_have_new_values: bool,
+    /// The target may lack rows for another reason, until a snapshot has ended.
+    pub may_lack_rows: bool,
+    /// Of the columns that seem renamed. MySQL's log may yet tell that they were dropped.
+    pub former_names: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -97,32 +111,25 @@ impl State {
         let indexes = Vec::from_iter(self.links.iter().map(|link| &link.source.key_index));
         let mut bytes = vec![VERSION];
         let gone = Vec::from_iter((0..self.links.len()).filter(|at| self.links[*at].is_gone));
-        postcard::to_extend(&(self, indexes, &self.history, gone), &mut bytes)
+        let doubts = self.links.iter().map(|link| &link.key_doubt).enumerate();
+        let doubts = Vec::from_iter(doubts.filter(|(_, doubt)| **doubt != KeyDoubt::default()));
+        postcard::to_extend(&(self, indexes, &self.history, gone, doubts), &mut bytes)
             .expect("the state is plain data, which postcard writes");
         bytes
     }
 
     /// A job without a snapshot has no bytes.
     pub fn decode(bytes: &[u8]) -> Result<State> {
-        let (mut state, rest) = start_of::<State>(bytes)?;
-        if !rest.is_empty() {
-            let (indexes, rest): (Vec<Option<KeyIndex>>, _) =
-                postcard::take_from_bytes(rest).map_err(|_| unreadable())?;
-            if !rest.is_empty() {
-                let (history, rest) = postcard::take_from_bytes(rest).map_err(|_| unreadable())?;
-                state.history = history;
-                let gone: Vec<usize> = if rest.is_empty() {
-                    Vec::new()
-                } else {
-                    postcard::from_bytes(rest).map_err(|_| unreadable())?
-                };
-                for at in gone {
-                    state.links.get_mut(at).ok_or_else(unreadable)?.is_gone = true;
-                }
-            }
-            for (link, index) in state.links.iter_mut().zip(indexes) {
-                Arc::make_mut(&mut link.source).key_index = index;
-            }
+        let (mut state, mut rest) = start_of::<State>(bytes)?;
+        for (link, index) in state.links.iter_mut().zip(take::<Vec<Option<KeyIndex>>>(&mut rest)?) {
+            Arc::make_mut(&mut link.source).key_index = index;
+        }
+        state.history = take(&mut rest)?;
+        for at in take::<Vec<usize>>(&mut rest)? {
+            state.links.get_mut(at).ok_or_else(unreadable)?.is_gone = true;
+        }
+        for (at, doubt) in take::<Vec<(usize, KeyDoubt)>>(&mut rest)? {
+            state.links.get_mut(at).ok_or_else(unreadable)?.key_doubt = doubt;
         }
         Ok(state)
     }
@@ -134,8 +141,18 @@ impl Head {
     }
 }
 
+/// The next part, or its default if the bytes have ended.
+fn take<T: Default + DeserializeOwned>(bytes: &mut &[u8]) -> Result<T> {
+    if bytes.is_empty() {
+        return Ok(T::default());
+    }
+    let part;
+    (part, *bytes) = postcard::take_from_bytes(bytes).map_err(|_| unreadable())?;
+    Ok(part)
+}
+
 /// With the bytes after it.
-fn start_of<T: Default + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8])> {
+fn start_of<T: Default + DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8])> {
     match bytes.split_first() {
         None => Ok(Default::default()),
         Some((&VERSION, rest)) => postcard::take_from_bytes(rest).map_err(|_| unreadable()),
@@ -173,6 +190,7 @@ mod tests {
             rows: 300,
             last_change: Some((1_700_000_000_000, "dropped 'note'".into())),
             is_gone: false,
+            key_doubt: KeyDoubt::default(),
         };
         let known = Known {
             columns: vec![Field::new("id", Type::Int, "")],
@@ -215,6 +233,11 @@ mod tests {
 
         state.links[2].is_gone = true;
         let with_gone = [&with_history, &b"\x01\x02"[..]].concat();
-        assert_eq!((state.encode(), State::decode(&with_gone).unwrap()), (with_gone, state));
+        assert_eq!(State::decode(&with_gone).unwrap(), state);
+
+        state.links[1].key_doubt =
+            KeyDoubt { may_have_new_values: true, may_lack_rows: false, former_names: vec!["k".into()] };
+        let with_doubts = [&with_gone, &b"\x01\x01\x01\0\x01\x01k"[..]].concat();
+        assert_eq!((state.encode(), State::decode(&with_doubts).unwrap()), (with_doubts, state));
     }
 }

@@ -226,7 +226,7 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         notices::say(&format!("{loss}; the job reads all tables again"));
-        (0..self.tables.links.len()).for_each(|at| self.tables.reread(at, true));
+        (0..self.tables.links.len()).for_each(|at| self.tables.refill(at));
         // The claim removes the evidence.
         self.publish()?;
         self.await_checkpoint()
@@ -465,7 +465,7 @@ impl<'a> Session<'a> {
             (self.progress, self.first_serial, self.completed) =
                 (Arc::default(), self.state.head.serial + 1, None);
             self.applier.floor = 0;
-            (0..self.tables.links.len()).for_each(|at| self.tables.reread(at, true));
+            (0..self.tables.links.len()).for_each(|at| self.tables.refill(at));
             self.reconcile(false)?;
             return self.restart_log();
         }

@@ -137,6 +137,12 @@ impl Tables {
         self.targets[link.target].pause();
     }
 
+    /// The same for a table whose target may lack some of its rows.
+    pub fn refill(&mut self, at: usize) {
+        self.links[at].state.key_doubt.may_lack_rows = true;
+        self.reread(at, true);
+    }
+
     /// A shard has lost rows without events. Those that share its keys may have other values for them.
     pub fn reread_rivals(&mut self, target: usize) {
         for at in 0..self.links.len() {

@@ -26,6 +26,8 @@ pub struct Drift {
     pub has_new_message_keys: bool,
     /// The columns of the key whose values have another text now.
     pub respelled: Vec<String>,
+    /// The columns whose values may have changed, in the rows that the table had before.
+    pub rewritten: Vec<String>,
     pub has_new_index: bool,
 }
 
@@ -68,9 +70,18 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
     }
     for (at, column) in new.columns.iter().enumerate() {
         let (name, is_key) = (&column.field.name, new.key.contains(&at));
-        let Some(before) = predecessor(old, new, at) else {
+        let namesake = old.columns.iter().find(|own| own.field.name == *name);
+        let before = predecessor(old, new, at);
+        let is_replacement = namesake.is_some() && namesake != before;
+        let has_new_values = before.is_some_and(|before| {
+            is_rewritten && before.version != column.version
+                || !keeps_text(&before.field.ty, &column.field.ty)
+        });
+        drift
+            .rewritten
+            .extend((old.id == new.id && (is_replacement || has_new_values)).then(|| name.clone()));
+        let Some(before) = before else {
             added += 1;
-            let is_replacement = old.columns.iter().any(|own| own.field.name == *name);
             drift.note(format!("added '{name}'"), column.is_filled || is_rewritten || is_replacement);
             drift.harmless.push(name.clone());
             continue;
@@ -83,7 +94,6 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
             drift.may_replace_key |= is_key && column.id == 0 && in_place(old, new, at) != Some(before);
             drift.has_new_message_keys |= is_key;
         }
-        let has_new_values = is_rewritten && before.version != column.version;
         if (&before.field.ty, &before.field.native, &before.logged)
             != (&column.field.ty, &column.field.native, &column.logged)
         {
@@ -92,10 +102,7 @@ pub fn between(old: &SourceTable, new: &SourceTable) -> Drift {
             } else {
                 column.field.native.clone()
             };
-            drift.note(
-                format!("made '{name}' {ty}"),
-                has_new_values || !keeps_text(&before.field.ty, &column.field.ty),
-            );
+            drift.note(format!("made '{name}' {ty}"), has_new_values);
             drift.retyped.push(Retyped {
                 old: before.field.ty.clone(),
                 new: column.field.ty.clone(),

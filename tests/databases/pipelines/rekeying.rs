@@ -1,0 +1,106 @@
+//! Migrations that rewrite a key, in a target that keeps rows.
+
+use super::{Pipeline, pair};
+use crate::servers::database::Product;
+
+/// Its target keeps the row 1, and its source has 2 and 3.
+fn with_a_kept_row(product: Product) -> Option<Pipeline> {
+    let (source, target) = pair(product)?;
+    source.run("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1)");
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    source.run("TRUNCATE t; INSERT INTO t VALUES (2, 2), (3, 3)");
+    pipeline.await_rows("t", "n", &[1, 2, 3]);
+    pipeline.await_checkpoint();
+    Some(pipeline)
+}
+
+fn stops_until_the_target_is_dropped(product: Product, migration: &str) {
+    let Some(mut pipeline) = with_a_kept_row(product) else { return };
+    pipeline.kill();
+    pipeline.source.run(migration);
+    pipeline.start();
+    pipeline.wait_for("lacks some of the new keys");
+    pipeline.kill();
+    let target = pipeline.target.database();
+    let table = format!("{}.t", pipeline.target.name());
+    assert_eq!(target.rows(&format!("SELECT n FROM {table} ORDER BY n")), ["1", "2", "3"]);
+    target.run(&format!("DROP TABLE {table}"));
+    pipeline.start();
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn other_values_of_a_key_stop_the_job() {
+    stops_until_the_target_is_dropped(Product::Postgres, "ALTER TABLE t ALTER id TYPE bigint USING id + 100");
+}
+
+#[test]
+fn a_replaced_column_of_a_key_stops_the_job() {
+    stops_until_the_target_is_dropped(
+        Product::Postgres,
+        "ALTER TABLE t DROP id, ADD id INT GENERATED ALWAYS AS IDENTITY (START 100) PRIMARY KEY",
+    );
+}
+
+#[test]
+fn mysqls_log_tells_a_replaced_key_from_a_renamed_one() {
+    for name in ["id", "t_id"] {
+        let replace = format!(
+            "ALTER TABLE t DROP PRIMARY KEY, DROP id, ADD {name} INT AUTO_INCREMENT PRIMARY KEY FIRST, AUTO_INCREMENT 100"
+        );
+        stops_until_the_target_is_dropped(Product::Mysql, &replace);
+    }
+    let Some(mut pipeline) = with_a_kept_row(Product::Mysql) else { return };
+    pipeline.kill();
+    pipeline.source.run("INSERT INTO t VALUES (4, 4); ALTER TABLE t RENAME COLUMN id TO t_id");
+    pipeline.start();
+    pipeline.await_rows("t", "t_id", &[1, 2, 3, 4]);
+}
+
+#[test]
+fn a_key_that_keeps_its_values_goes_on() {
+    let Some(mut pipeline) = with_a_kept_row(Product::Postgres) else { return };
+    pipeline.kill();
+    pipeline.source.run(
+        "INSERT INTO t VALUES (4, 4); ALTER TABLE t ALTER id TYPE bigint, ALTER n TYPE INT USING n * 10;
+         DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (5000000000, 5)",
+    );
+    pipeline.start();
+    pipeline.await_rows("t", "id, n", &["1|1", "3|30", "4|40", "5000000000|5"]);
+    pipeline.source.run(
+        "BEGIN; ALTER TABLE t ADD next bigint; UPDATE t SET next = id; ALTER TABLE t DROP id;
+         ALTER TABLE t RENAME next TO id; ALTER TABLE t ADD PRIMARY KEY (id), ALTER n TYPE INT USING n + 1; COMMIT",
+    );
+    pipeline.await_rows("t", "id, n", &["1|1", "3|31", "4|41", "5000000000|6"]);
+    assert!(!pipeline.output().contains("new keys"));
+}
+
+#[test]
+fn a_key_that_is_also_renamed_gets_a_warning() {
+    let Some(mut pipeline) = with_a_kept_row(Product::Postgres) else { return };
+    pipeline.kill();
+    pipeline.source.run(
+        "INSERT INTO t VALUES (4, 4); ALTER TABLE t RENAME id TO t_id; ALTER TABLE t ALTER t_id TYPE bigint",
+    );
+    pipeline.start();
+    pipeline.await_rows("t", "t_id", &[1, 2, 3, 4]);
+    pipeline.wait_for("if the key's values have changed");
+}
+
+#[test]
+fn a_shared_target_is_checked_too() {
+    let Some((source, target)) = pair(Product::Postgres) else { return };
+    source.run("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)");
+    let mut pipeline = Pipeline::new(&source, &target, "pipeline:\n  shared-targets: true");
+    pipeline.start();
+    pipeline.wait_for("tables: 1 following");
+    pipeline.await_checkpoint();
+    source.run("ALTER TABLE t ALTER id TYPE INT USING id + 1");
+    pipeline.wait_for("lacks some of the new keys");
+    pipeline.kill();
+    target.database().run(&format!("DROP TABLE {}.t", target.name()));
+    pipeline.start();
+    pipeline.await_equal("t");
+}
