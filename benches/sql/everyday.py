@@ -52,6 +52,11 @@ LISTED = "SELECT k FROM t0 a WHERE s IN (SELECT s FROM t1 WHERE k = a.k UNION SE
 COMMON = "SELECT k, (SELECT COUNT(*) FROM (SELECT s FROM t1 WHERE k = a.k INTERSECT SELECT s FROM t2)) AS c FROM t0 a"
 LINKED = """SELECT k, (SELECT COUNT(*) FROM t0 b WHERE (b.k = a.k OR b.n = a.n) AND b.ts BETWEEN a.ts - INTERVAL '1' DAY AND a.ts) AS c
     FROM t0 a"""
+OTHER_BEFORE = "SELECT k, (SELECT n FROM t0 b WHERE b.k = a.k AND b.s <> a.s AND b.ts < a.ts ORDER BY ts DESC LIMIT 1) AS n FROM t0 a"
+OTHER_LARGEST = "SELECT k, (SELECT ts FROM t1 b WHERE b.k = a.k AND b.s <> a.s ORDER BY n DESC, ts LIMIT 1) AS ts FROM t0 a"
+SEEN_BEFORE = "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t0 b WHERE (b.k = a.k OR b.s = a.s) AND b.ts < a.ts)"
+OPEN = """SELECT a.ts, COUNT(*) AS c FROM t0 a JOIN (SELECT ts, CASE WHEN k <> 2 THEN ts + INTERVAL '1' HOUR END AS closed FROM t1) b
+    ON b.ts <= a.ts AND (b.closed > a.ts OR b.closed IS NULL) GROUP BY a.ts"""
 WATCHED = "SELECT a.n, b.k FROM t0 a LEFT JOIN t1 b ON 'paid for ' || a.s || ', thanks' LIKE '%' || b.s || ',%'"
 
 
@@ -281,6 +286,21 @@ QUERIES = [
     ("sets: a count of an `INTERSECT` with a common list", "hot", COMMON),
     ("sets: that count in batch mode", "batch", COMMON),
     ("sets: the last day's rows with either of two keys, in batch mode", "batch", LINKED),
+    ("others: the last earlier row with another value", "hot", OTHER_BEFORE),
+    ("others: that row in batch mode", "batch", OTHER_BEFORE),
+    (
+        "others: `EXISTS` of an earlier row with another value",
+        "hot",
+        "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t0 b WHERE b.k = a.k AND b.ts < a.ts AND (b.n < 0) <> (a.n < 0))",
+    ),
+    ("others: the largest row with another value", "hot", OTHER_LARGEST),
+    ("others: `EXISTS` of an earlier row with either of two keys", "hot", SEEN_BEFORE),
+    ("others: the open tickets at each time, in batch mode", "batch", OPEN),
+    (
+        "others: a grouped join on either of two keys, in batch mode",
+        "batch",
+        "SELECT a.ts, COUNT(*) AS c FROM t0 a JOIN t1 b ON a.k = b.k OR a.s = b.s GROUP BY a.ts",
+    ),
     ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same beside a narrow inequality", "even", f"{WATCHED} AND b.n < 3 - a.n"),
     ("words: the first join of changes", "changes", WATCHED),

@@ -195,6 +195,8 @@ impl Revision {
     pub(crate) const FINDS_NEAREST_PARTNERS: Revision = Revision(26);
     /// The inputs of a set operation in a subquery are not paired with the outer values, nor are the branches of an aggregate's `OR`.
     pub(crate) const SPLITS_SETS: Revision = Revision(27);
+    /// The first rows beside a `<>` make no pairs, and an equality is a key behind `NOT` or `IF` too.
+    pub(crate) const SKIPS_EQUAL_ROWS: Revision = Revision(28);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -204,7 +206,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::SPLITS_SETS
+        Revision::SKIPS_EQUAL_ROWS
     }
 }
 
@@ -314,6 +316,10 @@ impl PlannerSettings {
 
     pub(crate) fn splits_sets(&self) -> bool {
         self.revision >= Revision::SPLITS_SETS && self.spares_more_pairs() && !self.without_rewrites
+    }
+
+    pub(crate) fn skips_equal_rows(&self) -> bool {
+        self.revision >= Revision::SKIPS_EQUAL_ROWS && self.splits_sets()
     }
 
     pub(crate) fn narrows_frames(&self) -> bool {

@@ -117,6 +117,46 @@ fn each_branch_of_an_or_is_aggregated_by_itself() {
 }
 
 #[test]
+fn each_branch_of_an_or_of_inserts_is_tested_by_its_extreme() {
+    let tests = [
+        "(b.k = a.k OR b.x = a.x) AND b.ts < a.ts - INTERVAL '9' SECOND",
+        "b.id > 100 AND (b.k = a.k AND b.x > a.x OR b.id = a.id OR b.x = a.k AND b.s <> a.s)",
+    ];
+    for test in tests.map(|test| format!("EXISTS (SELECT * FROM u b WHERE {test})")) {
+        let [found, lacking] = ["", "NOT"].map(|not| format!("SELECT id FROM t a WHERE {not} {test}"));
+        let plan = plan(&STREAMING, &found).unwrap();
+        assert!(plan.split("changelog=").nth(1).unwrap().starts_with("[I]"), "{plan}");
+        let marked = format!("SELECT id, {test} FROM t a");
+        crate::pairs::check(&[found, lacking, marked], "DynamicFilter", &[&STREAMING, &FOUR_TASKS]);
+    }
+}
+
+#[test]
+fn a_grouped_join_on_an_or_is_aggregated_by_its_branches() {
+    let of = |join: &str, more: &str| {
+        format!(
+            "SELECT a.s, COUNT(*), SUM(b.m), MAX(b.id), SUM(a.x) FROM t a {join} u b ON (b.k = a.k OR b.x = a.x) {more} GROUP BY a.s"
+        )
+    };
+    check(&[of("JOIN", ""), of("LEFT JOIN", "AND b.id > 5")], &[&BATCH]);
+    crate::pairs::check(
+        &["AND b.ts < a.ts", "AND a.x > 0"].map(|more| of("LEFT JOIN", more)),
+        "Over",
+        &[&BATCH],
+    );
+}
+
+#[test]
+fn an_aggregate_runs_once_for_each_result_of_a_test_of_the_outer_row() {
+    let query = "SELECT id, (SELECT SUM(CASE WHEN a.id > 50 THEN b.x WHEN a.x < 0 THEN b.id END) FROM u b WHERE b.k = a.k) FROM t a";
+    for way in [&BATCH, &STREAMING] {
+        let plan = plan(way, query).unwrap();
+        assert!(plan.contains("key=[k, id > 50, x < 0]"), "{plan}");
+    }
+    same_as_without_rules(query, &[&BATCH, &STREAMING]).unwrap();
+}
+
+#[test]
 fn a_union_without_outer_values_keeps_its_key() {
     let query = "EXPLAIN SELECT * FROM e a WHERE NOT EXISTS
         (SELECT * FROM (SELECT k, x FROM e UNION SELECT 1, x FROM e) b WHERE b.k = a.k AND b.x < a.x)";

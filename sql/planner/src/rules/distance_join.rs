@@ -7,11 +7,11 @@ use flott_expr::Expr;
 use flott_table::unnest::Collection;
 use flott_types::Type;
 
-use super::decorrelation::{may_have_many_pairs, nearest_partners};
+use super::decorrelation::{first_of_others, may_have_many_pairs, nearest_partners};
 use super::properties::{join_below, may_differ, replace_join_below};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, fixed_unit_ms, is_exact, is_safe, predicate, scale_of};
-use crate::logical::{JoinKey, Joining, Op, Order, Rel, Role, Unnest, of_one_side};
+use crate::logical::{JoinKey, Joining, Op, Order, Rel, Role, Unnest, of_one_side, unequal_sides};
 use crate::settings::PlannerSettings;
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
@@ -55,8 +55,12 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     };
     let ties = rest.iter().filter(|key| reads(side, &key.expr)).map(own).collect::<Option<Vec<_>>>()?;
     let (Joining { mut keys, rest, .. }, partners) = (Joining::of(&join.inputs, on), &join.inputs[side]);
+    let mut unequal = match &rest[..] {
+        [only] if settings.skips_equal_rows() => unequal_sides(only, width),
+        _ => None,
+    };
     // A limit on the distance already spares the pairs. At a rounded distance, a tie-breaker may prefer a further row.
-    let is_fit = rest.is_empty()
+    let is_fit = (rest.is_empty() || unequal.is_some())
         && (is_strict || ties.is_empty())
         && join.ttl_ms == [None; 2]
         && may_have_many_pairs(join, settings)
@@ -65,8 +69,9 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let mut values = [left, right];
     values.rotate_left(1 - side);
     keys.iter_mut().for_each(|key| key.sides.rotate_left(1 - side));
+    unequal.iter_mut().for_each(|both| both.rotate_left(1 - side));
     let rows = &join.inputs[1 - side];
-    let search = Search { partners, keys, values, ties };
+    let search = Search { partners, keys, values, unequal, ties };
     let candidates = search.candidates(rel, rows, outer[1 - side], settings)?;
     let mut shown = candidates.columns();
     shown.rotate_left(rows.width() * (1 - side));
@@ -79,6 +84,8 @@ struct Search<'a> {
     partners: &'a Rel,
     keys: Vec<JoinKey>,
     values: [Expr; 2],
+    /// The operands of a `<>`, as where a row must not be its own neighbour.
+    unequal: Option<[Expr; 2]>,
     ties: Vec<Order>,
 }
 
@@ -136,8 +143,12 @@ impl Search<'_> {
             self.marked(false).filter_here(vec![predicate("IS NULL", vec![self.values[1].clone()])]);
         let both = Rel::union(vec![self.marked(true), lacking]);
         let (width, keys) = (both.width(), self.keys.iter().map(|key| key.sides[1].clone()));
-        let partition = keys.chain([both.column(width - 1)]).collect();
-        both.rank(partition, self.ties.clone(), Some(1)).truncate(width)
+        let partition = Vec::from_iter(keys.chain([both.column(width - 1)]));
+        match &self.unequal {
+            // A row may then have its candidates twice, which the rank above does not mind.
+            Some([_, value]) => first_of_others(both, &partition, value, &self.ties, 1),
+            None => both.rank(partition, self.ties.clone(), Some(1)).truncate(width),
+        }
     }
 
     fn left_join(&self, rows: Rel, partners: Rel, more: Expr) -> Rel {
@@ -145,7 +156,11 @@ impl Search<'_> {
             let name = if *null_safe { "IS NOT DISTINCT FROM" } else { "=" };
             predicate(name, vec![own.clone(), other.remap(|at| at + rows.width())])
         };
-        let on = self.keys.iter().map(equality).chain([more]).collect();
+        let differs = |[own, other]: &[Expr; 2]| {
+            predicate("<>", vec![own.clone(), other.remap(|at| at + rows.width())])
+        };
+        let on =
+            self.keys.iter().map(equality).chain([more]).chain(self.unequal.iter().map(differs)).collect();
         Rel::regular_join([rows, partners], [true, false], on)
     }
 }

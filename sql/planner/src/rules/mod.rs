@@ -8,6 +8,7 @@ mod conditional_aggregates;
 pub(crate) mod decorrelation;
 mod distance_join;
 mod false_filter_elimination;
+mod hidden_equality;
 mod join_elimination;
 mod join_reordering;
 mod null_safe_equality;

@@ -9,7 +9,7 @@ use crate::exprs::{
 use crate::logical::{Op, Rel, has_parameter};
 
 /// It must run before subqueries are removed.
-pub const RULE: Rewrite = Rewrite::Nodes(rewrite);
+pub const RULE: Rewrite = Rewrite::Nodes(|rel| restate(rel, |one| vec![simplified(one)]));
 
 /// Each branch is compared with all others.
 const BRANCHES_MAX: usize = 64;
@@ -40,14 +40,15 @@ fn simplified(condition: &Expr) -> Expr {
     if branches.len() == 1 { branches.remove(0) } else { predicate("OR", branches) }
 }
 
-fn rewrite(rel: &mut Rel) {
+/// Replaces each condition of a filter or a regular join by those that mean the same.
+pub(super) fn restate(rel: &mut Rel, same: fn(&Expr) -> Vec<Expr>) {
     let is_regular = rel.is_regular_join();
     let conditions = match &mut rel.op {
         Op::Calc { filter, .. } if !rel.inputs[0].is_lookup() => filter,
         Op::Join { on, .. } if is_regular => on,
         _ => return,
     };
-    conditions.iter_mut().for_each(|condition| *condition = simplified(condition));
+    *conditions = conditions.iter().flat_map(same).collect();
     rel.keep_regular();
 }
 

@@ -1,16 +1,19 @@
 //! Keeps only the first rows of each key in one input of a join, where its reader has no use for further partners.
 //!
 //! - A rank with a limit of `n` needs `n` partners of a row, if it orders them without looking at that row.
+//!   Beside a `<>` it needs twice as many, and on streams so does a `MIN` or `MAX`.
 //! - Distinct aggregates that read only the key of a partner need one. Under an inequality it is the one that passes
 //!   if any does, as in a funnel: `COUNT(DISTINCT b.visitor) .. ON a.visitor = b.visitor AND b.ts > a.ts`.
 //! - In a funnel of more steps, each join is such a reader of the join below it.
 
 use flott_expr::Expr;
+use flott_table::aggregate::Function;
 
+use super::decorrelation::first_of_others;
 use super::properties::{is_by_window, join_below, keeps_all, may_multiply, replace_join_below};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, inequalities, is_plain_key, rejects_nulls, widened_column};
-use crate::logical::{Aggregate, Joining, Op, Order, Rel, Role, of_one_side};
+use crate::logical::{Aggregate, Joining, Op, Order, Rel, Role, of_one_side, unequal_sides};
 use crate::settings::{PlannerSettings, Revision};
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
@@ -30,6 +33,9 @@ struct Reader {
     has_calls: bool,
     /// Whether the rules for chains of joins apply: not for a rank, nor in plans of an earlier revision.
     follows_steps: bool,
+    /// Whether its order serves a join of keys alone, and one with a `<>`.
+    ranks_keys: bool,
+    ranks_others: bool,
 }
 
 /// Where the values of a column come from. Columns that a join equates have the same origin.
@@ -66,6 +72,8 @@ impl Reader {
                 order: Some(order.clone()),
                 limit: *limit,
                 follows_steps: false,
+                ranks_keys: true,
+                ranks_others: settings.skips_equal_rows(),
                 ..Reader::of_set(partition.clone(), Vec::new())
             }),
             Op::Group { keys, calls } => {
@@ -85,9 +93,40 @@ impl Reader {
         }
     }
 
+    /// A `MIN` or `MAX` as the rank of its value. In batch mode, `aggregate_pushdown` spares its pairs.
+    fn of_extreme(rel: &Rel, settings: &PlannerSettings) -> Option<Self> {
+        let Op::Group { keys, calls } = &rel.op else { return None };
+        let [
+            Aggregate {
+                function: function @ (Function::Min | Function::Max), argument, filter: None, ..
+            },
+        ] = &calls[..]
+        else {
+            return None;
+        };
+        let order =
+            Order { expr: argument.clone()?, descending: *function == Function::Max, nulls_first: false };
+        (!rel.is_batch && settings.skips_equal_rows()).then(|| Reader {
+            order: Some(vec![order]),
+            follows_steps: false,
+            ranks_others: true,
+            ..Reader::of_set(keys.clone(), Vec::new())
+        })
+    }
+
     /// A reader that ignores copies.
     fn of_set(distinct: Vec<Expr>, counted: Vec<Expr>) -> Self {
-        Reader { distinct, counted, order: None, limit: 1, has_calls: false, follows_steps: true }
+        let (order, has_calls, ranks_keys, ranks_others) = Default::default();
+        Reader {
+            distinct,
+            counted,
+            order,
+            limit: 1,
+            has_calls,
+            follows_steps: true,
+            ranks_keys,
+            ranks_others,
+        }
     }
 
     /// What it needs even where that is NULL.
@@ -165,8 +204,12 @@ impl Reader {
                 keys.push(input.column(at));
             }
         }
+        let unequal = match &rest[..] {
+            [only] if self.ranks_others && !outer[side] => unequal_sides(only, width),
+            _ => None,
+        };
         let order = match (&self.order, &rest[..]) {
-            (Some(order), []) => {
+            (Some(order), _) if unequal.is_some() || rest.is_empty() && self.ranks_keys => {
                 let key = |key: &Order| Some(Order { expr: own(&key.expr)?, ..*key });
                 order.iter().filter(|key| reads_own(&key.expr)).map(key).collect::<Option<_>>()?
             }
@@ -185,6 +228,9 @@ impl Reader {
         (self.limit == 1 || order.is_empty() || join.is_batch || join.updates).then_some(())?;
         let are_plain = keys.iter().chain(order.iter().map(|key| &key.expr)).all(is_plain_key);
         (are_plain && !keys.is_empty() && !is_by_window(input, &keys)).then_some(())?;
+        if let Some(both) = unequal {
+            return Some(first_of_others(input.clone(), &keys, &both[side], &order, self.limit));
+        }
         // No row is late for a regular join.
         let mut rows = input.clone();
         rows.fields.iter_mut().for_each(|field| field.role = Role::Plain);
@@ -203,11 +249,14 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     (settings.uses_batch_operators()
         || rel.updates && keeps_all(rel, settings) && settings.reduces_streams())
     .then_some(())?;
-    let mut reader = Reader::of(rel, settings)?;
-    let order = reader.order.iter_mut().flatten().map(|key| &mut key.expr);
-    let exprs = reader.distinct.iter_mut().chain(&mut reader.counted).chain(order);
-    let join = join_below(rel, &mut Vec::from_iter(exprs))?;
-    let joined = reader.reduced(join)?;
+    let reduced = |mut reader: Reader| {
+        let order = reader.order.iter_mut().flatten().map(|key| &mut key.expr);
+        let exprs = reader.distinct.iter_mut().chain(&mut reader.counted).chain(order);
+        let join = join_below(rel, &mut Vec::from_iter(exprs))?;
+        reader.reduced(join)
+    };
+    let joined =
+        Reader::of(rel, settings).into_iter().chain(Reader::of_extreme(rel, settings)).find_map(reduced)?;
     replace_join_below(rel, joined);
     Some(())
 }

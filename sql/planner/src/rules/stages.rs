@@ -9,13 +9,13 @@ use flott_schema::Result;
 use super::rewrite::Rewrite;
 use super::{
     aggregate_pushdown, array_join, as_of_join, calendar_keys, conditional_aggregates, decorrelation,
-    distance_join, false_filter_elimination, join_elimination, join_reordering, null_safe_equality,
-    or_expansion, or_factoring, outer_join_simplification, outer_to_anti_join, partner_limit,
-    predicate_pushdown, reuse_filters, semi_join_reduction, volatile_conditions,
+    distance_join, false_filter_elimination, hidden_equality, join_elimination, join_reordering,
+    null_safe_equality, or_expansion, or_factoring, outer_join_simplification, outer_to_anti_join,
+    partner_limit, predicate_pushdown, reuse_filters, semi_join_reduction, volatile_conditions,
 };
 use crate::former::Feature;
 use crate::logical::Rel;
-use crate::settings::PlannerSettings;
+use crate::settings::{PlannerSettings, Revision};
 
 #[derive(Clone, Copy)]
 enum Applies {
@@ -56,6 +56,9 @@ const RULES: [(&str, Applies, Rewrite); 19] = [
 
 pub fn optimize(mut rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
     if settings.simplifies_conditions() && !settings.without_rewrites {
+        if settings.revision >= Revision::SKIPS_EQUAL_ROWS {
+            hidden_equality::RULE.apply("hidden_equality", &mut rel, settings);
+        }
         null_safe_equality::RULE.apply("null_safe_equality", &mut rel, settings);
     }
     let keeps_all = !settings.is_batch && settings.state_ttl.is_zero();

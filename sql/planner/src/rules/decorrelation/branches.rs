@@ -14,9 +14,9 @@ use crate::logical::{Rel, ReuseId, has_parameter};
 use crate::rules::properties::may_differ;
 
 /// Each stores the outer rows.
-const BRANCHES_MAX: usize = 4;
+pub const BRANCHES_MAX: usize = 4;
 /// Each also repeats the partners' plan, so nesting would grow it exponentially.
-const COPIED_NODES_MAX: usize = 100;
+pub const COPIED_NODES_MAX: usize = 100;
 
 pub struct Branch {
     part: Lifted,

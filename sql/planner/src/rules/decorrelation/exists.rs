@@ -179,15 +179,17 @@ impl Outer<'_> {
     }
 
     /// The rows of `left` that have a row of the subquery, or that have none.
-    fn semi(&self, left: Rel, part: Lifted, wanted: bool) -> Result<Rel> {
+    pub(super) fn semi(&self, left: Rel, part: Lifted, wanted: bool) -> Result<Rel> {
         let (width, on) = (left.width(), self.beside(&left, &part.conditions));
-        let inputs = [left, part.rel.clone()];
+        let mut inputs = [left, part.rel.clone()];
         if !wanted
             && let Some(rows) =
                 without_nearer(&Rel::semi_join(inputs.clone(), Semi::Unmatched, on.clone()), self.settings)
         {
             return Ok(rows);
         }
+        let part = self.thinned(part);
+        inputs[1] = part.rel.clone();
         let has_residual = part.conditions.iter().any(|one| self.is_residual(one));
         // A semi join would try all partners of a row that fails a condition of its own.
         let is_cheap = match Joining::of(&inputs, &on).keys.is_empty() {
@@ -208,6 +210,11 @@ impl Outer<'_> {
         }
         let (joined, marker) = self.with_keys(left, part, !wanted)?;
         Ok(if wanted { joined } else { joined.filter(vec![is_null(&marker)?]) }.truncate(width))
+    }
+
+    /// In batch mode, a part with fewer rows that gives the same answers. Streams have [their own](Self::of_inserts).
+    fn thinned(&self, part: Lifted) -> Lifted {
+        part.rel.is_batch.then(|| self.two_witnesses(&part)).flatten().unwrap_or(part)
     }
 
     /// The retraction of a partner that has expired would cancel another, so the subquery must have only inserts.
@@ -256,6 +263,7 @@ impl Outer<'_> {
     }
 
     fn has_row(&self, left: Rel, part: Lifted) -> Result<(Rel, Expr)> {
+        let part = self.thinned(part);
         if let Some(branches) = self.branches_in_place_of_pairs(&part)? {
             return self.answers(left, branches).map(|(joined, answers)| (joined, any_of(answers)));
         }
@@ -324,6 +332,8 @@ impl Outer<'_> {
             let inputs = [domain.rel, part.rel.clone()];
             if is_batch || self.suits_streams(&inputs, &on) {
                 part = Lifted { rel: Rel::semi_join(inputs, Semi::Matched, on).at(self.span), ..domain };
+            } else if let Some(passing) = self.passing_any_branch(&part)? {
+                part = passing;
             }
         }
         let (part, keys, mut on) = self.keyed(part, Parameters::new())?;

@@ -10,6 +10,7 @@ mod exists;
 mod flags;
 mod inserts;
 mod lift;
+mod nearest;
 mod others;
 mod outer;
 mod paired;
@@ -19,7 +20,9 @@ mod pushdown;
 mod remove;
 mod running;
 mod sets;
+mod spans;
 mod ties;
+mod unequal;
 mod value;
 
 pub use outer::computed;
@@ -28,3 +31,4 @@ pub use paired::{
 };
 pub use remove::remove;
 pub use ties::{tied_join, without_nearer};
+pub use unequal::first_of_others;

@@ -2,6 +2,7 @@
 //!
 //! - The rows with another value, such as one's colleagues, are those before the outer value and those after it.
 //! - The rows of the last three months are those up to now, less those before.
+//! - The rows that [span](super::spans) a time are those that have started, less those that have ended.
 //! - The earlier rows with another value are the earlier rows, less those with the same.
 
 use flott_expr::Expr;
@@ -10,7 +11,7 @@ use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, Outer, equal};
 use super::running::Probes;
-use crate::exprs::{ExprExt, is_exact, is_plain_key, predicate};
+use crate::exprs::{ExprExt, is_exact, predicate};
 use crate::logical::{Aggregate, Rel};
 use crate::rules::properties::{may_differ, may_multiply};
 
@@ -112,19 +113,17 @@ impl Outer<'_> {
 
     /// The same for counts and exact sums with a `<>` beside the conditions of one pass.
     pub fn except(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
-        let unequal =
-            |one| self.only_comparison(std::slice::from_ref(one)).filter(|found| found.name == "<>");
-        let (at, Comparison { inner, outer, .. }) =
-            (0..).zip(&part.conditions).find_map(|(at, one)| Some((at, unequal(one)?)))?;
-        (is_plain_key(&inner) && is_plain_key(&outer) && inner.ty == outer.ty).then_some(())?;
-        let mut known = Lifted {
-            rel: part.rel.clone().filter(vec![predicate("IS NOT NULL", vec![inner.clone()])]),
-            ..part.clone()
-        };
-        known.conditions.remove(at);
+        let (known, Comparison { inner, outer, .. }) = self.without_unequal(part)?;
         let (mut same, parts) = (known.clone(), Parts::of(calls)?);
         same.conditions.push(equal("=", inner, outer.clone()));
         self.subtracted(self.two_passes(rel, (part, [same, known]), &parts.counted()?, kind)?, &parts, &outer)
+    }
+
+    /// The same for rows whose start and end enclose the outer value.
+    pub fn spanning(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
+        self.settings.uses_batch_operators().then_some(())?;
+        let ((both, outer), parts) = (self.ended_and_started(part)?, Parts::of(calls)?);
+        self.subtracted(self.two_passes(rel, (part, both), &parts.counted()?, kind)?, &parts, &outer)
     }
 
     /// The same between two limits that move with one outer value. The ranges of two outer columns seldom overlap, so their

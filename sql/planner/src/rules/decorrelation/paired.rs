@@ -76,7 +76,8 @@ pub fn running_join(
     settings: &PlannerSettings,
 ) -> Option<Rel> {
     replaced(join, side, settings, |outer, part, kind| {
-        let mut totals = outer.running(reader, part, calls, kind)?;
+        let running = outer.running(reader, part, calls, kind);
+        let mut totals = running.or_else(|| outer.of_branches(reader, part, calls))?;
         let count = &mut totals.columns[outer.rows.width()];
         match kind {
             Probes::Rows { is_outer: true } => {

@@ -37,7 +37,11 @@ impl Outer<'_> {
 
     /// Whether it may be computed for all rows, to sort them by it.
     pub fn is_sortable(&self, expr: &Expr) -> bool {
-        is_plain_key(expr) || self.sorts_periods() && is_calendar(expr)
+        let time = match expr.as_call() {
+            Some((SATURATING_CAST, [time])) if self.settings.skips_equal_rows() => time,
+            _ => expr,
+        };
+        is_plain_key(expr) || self.sorts_periods() && is_calendar(time)
     }
 
     /// The part with a key in place of the lower limit in `b.ts BETWEEN FLOOR(a.ts TO YEAR) AND a.ts`.

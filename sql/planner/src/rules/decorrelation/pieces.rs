@@ -6,14 +6,11 @@ use flott_expr::Expr;
 use flott_schema::Result;
 use flott_table::aggregate::Function;
 
+use super::branches::{BRANCHES_MAX, COPIED_NODES_MAX};
 use super::outer::{Lifted, Outer, computed};
 use crate::exprs::{ExprExt, conjuncts, disjuncts, is_exact, is_plain_key, is_safe};
 use crate::logical::{Aggregate, Rel, has_parameter};
 use crate::rules::properties::may_differ;
-
-/// Each stores the outer rows, and repeats the plan of the subquery's.
-const BRANCHES_MAX: usize = 4;
-const COPIED_NODES_MAX: usize = 100;
 
 struct Piece {
     rows: Rel,
@@ -48,21 +45,42 @@ impl Outer<'_> {
         group: &Rel,
         calls: &[Aggregate],
     ) -> Result<Option<(Rel, Vec<Expr>)>> {
+        let rows = &group.inputs[0];
+        self.of_pieces(left, group, calls, |parts| {
+            Ok(match self.unlike_inputs(rows, calls.iter().all(Aggregate::ignores_copies))? {
+                Some(inputs) => Some(inputs.into_iter().map(Piece::of).collect()),
+                None => self.branches_of(self.lift(rows)?, parts),
+            })
+        })
+    }
+
+    /// Like [`running`](Self::running) for the outer rows, if the part has an `OR` of keys.
+    pub fn of_branches(&self, group: &Rel, part: &Lifted, calls: &[Aggregate]) -> Option<Lifted> {
+        let split = |parts: &[Aggregate]| Ok(self.branches_of(part.clone(), parts));
+        let (joined, results) = self.of_pieces(self.rows, group, calls, split).ok()??;
+        let rel = joined.project([self.rows.columns(), results].concat());
+        (!self.needs_reuse.get()).then(|| Lifted { columns: rel.columns(), rel, conditions: Vec::new() })
+    }
+
+    /// `split` gets the first steps of the calls.
+    fn of_pieces(
+        &self,
+        left: &Rel,
+        group: &Rel,
+        calls: &[Aggregate],
+        split: impl FnOnce(&[Aggregate]) -> Result<Option<Vec<Piece>>>,
+    ) -> Result<Option<(Rel, Vec<Expr>)>> {
         let Some(of_calls) = calls.iter().map(Aggregate::parts).collect::<Option<Vec<_>>>() else {
             return Ok(None);
         };
-        let (parts, rows) = (of_calls.concat(), &group.inputs[0]);
+        let parts = of_calls.concat();
         // `GREATEST` need not choose the zero or the NaN that `MAX` does.
         let is_plain = parts.iter().all(|part| part.function == Function::Sum || is_exact(&part.ty));
         let is_repeatable = self.values.iter().all(Expr::is_deterministic);
         if !(self.settings.splits_sets() && is_plain && is_repeatable && group.ttl_ms == [None; 2]) {
             return Ok(None);
         }
-        let pieces = match self.unlike_inputs(rows, calls.iter().all(Aggregate::ignores_copies))? {
-            Some(inputs) => Some(inputs.into_iter().map(Piece::of).collect()),
-            None => self.branches_of(self.lift(rows)?, &parts),
-        };
-        let Some(pieces) = pieces else { return Ok(None) };
+        let Some(pieces) = split(&parts)? else { return Ok(None) };
         let (mut joined, mut totals) = (left.clone(), Vec::new());
         for piece in pieces {
             let own = piece.rows.clone().group(Vec::new(), parts.clone()).at(group.span);

@@ -47,7 +47,7 @@ fn without_subqueries(mut rel: Rel, settings: &PlannerSettings) -> Result<(Rel, 
     };
     let (mut subquery, left, mut values) = (inputs.remove(1), inputs.remove(0), apply.values.clone());
     if settings.simplifies_conditions() {
-        flags::extract(&mut subquery, apply.scope, &mut values);
+        flags::extract(&mut subquery, apply.scope, &mut values, settings.skips_equal_rows());
     }
     let mut base = base.unwrap_or_else(|| left.clone());
     // Taking the outer values from there keeps the subqueries of one `SELECT` from repeating each other.

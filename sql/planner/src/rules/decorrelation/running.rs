@@ -1,23 +1,19 @@
-//! Subqueries over the rows up to a value of the outer row: a running total, or the last price before a trade. Also
-//! aggregates over a `band` around that value.
+//! Aggregates of the rows up to a value of the outer row, such as a running total, or of a `band` around that value.
 //!
 //! A join would give each outer row all those rows. Here the outer values are *probes*, which are sorted among the rows
 //! of their key. A window function then passes over both once.
 
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
-use flott_table::over::{Extent, Pick};
-use flott_table::unnest::Collection;
+use flott_table::over::Extent;
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, SATURATING_CAST, computed, equal, saturating};
 use crate::exprs::{ExprExt, intern, is_safe, predicate, widens};
-use crate::logical::{Aggregate, Analytic, Op, Order, Over, Rel, Role, Unnest, narrowed};
+use crate::logical::{Aggregate, Analytic, Op, Order, Over, Rel, Role, narrowed};
 use crate::settings::Revision;
 
 const WIDE: Type = Type::Decimal(38, 0);
-/// Each of n nearest rows is taken from a copy of all n, so the cost is quadratic in this.
-const NEAREST_MAX: usize = 32;
 
 /// What is sorted among the rows.
 #[derive(Clone, Copy, PartialEq)]
@@ -30,7 +26,7 @@ pub enum Probes {
 
 /// Which results a row decides. On a stream it costs as much.
 #[derive(Clone, Copy, PartialEq)]
-enum Reach {
+pub enum Reach {
     /// Those up to the next few rows.
     NextRows,
     /// All later ones. That is cheap near the end of the order, as for an event time. If each row is a probe too, its pairs cost no less.
@@ -38,21 +34,21 @@ enum Reach {
 }
 
 /// Rows and probes in one relation.
-struct Merged {
+pub struct Merged {
     rel: Rel,
-    over: Over,
+    pub over: Over,
     is_probe: Expr,
     /// The columns of the values that rows have, and probes lack.
-    values: Vec<Expr>,
+    pub values: Vec<Expr>,
     /// Those of a probe's parameters.
-    conditions: Vec<Expr>,
+    pub conditions: Vec<Expr>,
     /// Those of an outer row, if that is the probe.
     carried: Option<Vec<Expr>>,
 }
 
 impl Merged {
     /// The probes, and the results of functions over their frames.
-    fn probes(&self, calls: Vec<(Extent, Analytic)>) -> (Rel, Vec<Expr>) {
+    pub fn probes(&self, calls: Vec<(Extent, Analytic)>) -> (Rel, Vec<Expr>) {
         let over = Over { calls, ..self.over.clone() };
         let rel = self.rel.clone().analyze(over).filter(vec![self.is_probe.clone()]);
         let results = rel.columns().split_off(self.rel.width());
@@ -73,7 +69,7 @@ impl Merged {
         Some(())
     }
 
-    fn finished(self, rel: Rel, mut columns: Vec<Expr>) -> Lifted {
+    pub fn finished(self, rel: Rel, mut columns: Vec<Expr>) -> Lifted {
         let rel = computed(rel, &mut columns);
         match self.carried {
             Some(carried) => Lifted { rel, columns: [carried, columns].concat(), conditions: Vec::new() },
@@ -102,7 +98,7 @@ fn is_spread(call: &Aggregate) -> bool {
 
 impl Outer<'_> {
     /// Whether the rows of a part below the operator `rel` may be sorted by a comparison.
-    fn may_sort(&self, rel: &Rel, part: &Lifted, comparison: &Comparison, reach: Reach) -> bool {
+    pub fn may_sort(&self, rel: &Rel, part: &Lifted, comparison: &Comparison, reach: Reach) -> bool {
         let Comparison { keys, name, inner, outer, .. } = comparison;
         let is_cheap = match part.rel.role_of(inner) {
             Role::ProcessingTime => false,
@@ -126,7 +122,7 @@ impl Outer<'_> {
     }
 
     /// Whether an expression over the part's columns is the compared value. The part may have computed a copy of that.
-    fn is_compared(&self, part: &Lifted, value: &Expr, compared: &Expr) -> bool {
+    pub fn is_compared(&self, part: &Lifted, value: &Expr, compared: &Expr) -> bool {
         let (mut both, mut rel) = ([self.local(part, value), compared.clone()], &part.rel);
         let are_equal = |[value, compared]: &[Expr; 2]| {
             value == compared || self.settings.sorts_cast_values() && saturating(value) == *compared
@@ -142,7 +138,7 @@ impl Outer<'_> {
     }
 
     /// The same, but the compared value may also be a cast of it that keeps its order, and perhaps makes ties.
-    fn orders_compared(&self, part: &Lifted, value: &Expr, compared: &Expr) -> bool {
+    pub fn orders_compared(&self, part: &Lifted, value: &Expr, compared: &Expr) -> bool {
         let keeps_order = |from: &Type, to: &Type| match (from, to) {
             (Type::Timestamp(_), Type::Date | Type::Timestamp(_)) | (Type::Date, Type::TimestampLtz(_)) => {
                 true
@@ -156,24 +152,7 @@ impl Outer<'_> {
                     && self.orders_compared(part, value, uncast))
     }
 
-    /// The comparison in the direction that `first` orders, and a limit on the distance, if there is one.
-    fn prefix_within(
-        &self,
-        rel: &Rel,
-        part: &Lifted,
-        first: &Order,
-    ) -> Option<(Comparison, Option<Comparison>)> {
-        let may_sort = |comparison: &Comparison| self.may_sort(rel, part, comparison, Reach::NextRows);
-        if let Some(prefix) = self.only_comparison(&part.conditions).filter(may_sort) {
-            return Some((prefix, None));
-        }
-        let [low, high] = self.both_ends(&part.conditions).filter(|_| self.settings.avoids_pairs())?;
-        let (near, far) = if first.descending { (high, low) } else { (low, high) };
-        let is_safe = is_safe(&far.outer) || self.is_sortable(&far.outer);
-        (near.inner == far.inner && is_safe && may_sort(&near)).then_some((near, Some(far)))
-    }
-
-    fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>, kind: Probes) -> Merged {
+    pub fn merged(&self, part: &Lifted, comparison: &Comparison, values: Vec<Expr>, kind: Probes) -> Merged {
         let Comparison { keys, name, inner, outer, .. } = comparison;
         let domain = match kind {
             Probes::Values => self.domain(&self.parameters(&part.conditions)),
@@ -222,7 +201,9 @@ impl Outer<'_> {
         self.others(rel, part, calls, kind)
             .or_else(|| self.one_pass(rel, part, calls, kind))
             .or_else(|| self.between(rel, part, calls, kind))
+            .or_else(|| self.spanning(rel, part, calls, kind))
             .or_else(|| self.except(rel, part, calls, kind))
+            .or_else(|| self.nearest_other_value(rel, part, calls, kind))
     }
 
     pub fn one_pass(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
@@ -301,81 +282,5 @@ impl Outer<'_> {
             .zip(calls)
             .map(|(result, call)| narrowed(call.function, result, &call.ty).ok());
         Some(merged.finished(rel, results.collect::<Option<_>>()?))
-    }
-
-    /// The first rows of a rank whose order starts at the outer value, with their numbers.
-    pub fn nearest(
-        &self,
-        rel: &Rel,
-        part: &Lifted,
-        (order, limit): (&[Order], usize),
-        kind: Probes,
-    ) -> Option<Lifted> {
-        let takes_several =
-            self.settings.avoids_pairs() && self.settings.revision >= Revision::SEVERAL_NEAREST;
-        let pick = match limit {
-            1 => Pick::Last,
-            2..=NEAREST_MAX if takes_several => Pick::Recent(limit as i64),
-            _ => return None,
-        };
-        let (first, ties) = order.split_first()?;
-        let (comparison, far) = self.prefix_within(rel, part, first)?;
-        let ties = if self.is_compared(part, &first.expr, &comparison.inner) { ties } else { order };
-        let ties = Vec::from_iter(ties.iter().map(|key| (self.local(part, &key.expr), key)));
-        let values = ties.iter().map(|(value, _)| value).chain(&part.columns).cloned();
-        let values = Vec::from_iter(
-            values.chain(far.iter().map(|far| far.inner.clone())).chain([Expr::boolean(true)]),
-        );
-        let is_plain = |value: &Expr| !self.is_read_by(value) && is_safe(value);
-        if !self.orders_compared(part, &first.expr, &comparison.inner)
-            || first.descending != comparison.name.starts_with('<')
-            || !values.iter().all(is_plain)
-        {
-            return None;
-        }
-        let mut merged = self.merged(part, &comparison, values, kind);
-        let read = merged.values.split_off(ties.len());
-        let reversed = |(expr, (_, key)): (Expr, (Expr, &Order))| Order {
-            expr,
-            descending: !key.descending,
-            nulls_first: !key.nulls_first,
-        };
-        merged.over.order.extend(merged.values.drain(..).zip(ties).map(reversed));
-        let is_row = read.last().cloned();
-        let last = |value| {
-            (Extent::RUNNING, Analytic::Value { pick, value, filter: is_row.clone(), skips_nulls: false })
-        };
-        let (mut rel, mut columns) = merged.probes(read.into_iter().map(last).collect());
-        let (mut is_found, is_outer) = (columns.pop()?, kind == Probes::Rows { is_outer: true });
-        let is_near = |far: &Comparison, value| self.substituted(&far.of(value), &merged.conditions);
-        if pick != Pick::Last {
-            // An array for each column lets the lowering prune those that nobody reads.
-            let number = Expr::column(rel.width() + 1, Type::Int);
-            let item = |array| Expr::call("$ITEM", vec![array, number.clone()]).ok();
-            columns = columns.into_iter().map(item).collect::<Option<_>>()?;
-            let on = Vec::from_iter(far.iter().filter_map(|far| Some(is_near(far, columns.pop()?))));
-            rel = rel.unnest(Unnest {
-                with_ordinality: true,
-                is_outer,
-                on,
-                ..Unnest::new(is_found, Collection::Array)
-            });
-            columns.push(number.cast(&Type::BigInt).ok()?);
-            return Some(merged.finished(rel, columns));
-        }
-        if let Some(far) = &far {
-            // If the nearest row is too far, all are.
-            is_found = is_near(far, columns.pop()?);
-        }
-        if !is_outer {
-            rel = rel.filter(vec![is_found]);
-        } else if far.is_some() {
-            let if_found = |value: Expr| {
-                Expr::call("CASE", vec![is_found.clone(), value.clone(), Expr::null(value.ty)]).ok()
-            };
-            columns = columns.into_iter().map(if_found).collect::<Option<_>>()?;
-        }
-        columns.push(Expr::bigint(1));
-        Some(merged.finished(rel, columns))
     }
 }

@@ -1,0 +1,59 @@
+//! A `<>` beside other conditions, as in `b.card = a.card AND b.country <> a.country`.
+
+use flott_expr::Expr;
+
+use super::outer::{Comparison, Lifted, Outer};
+use crate::exprs::{is_plain_key, predicate};
+use crate::logical::{Order, Rel, Role, has_parameter};
+use crate::rules::properties::may_multiply;
+
+/// Rows that include the first `limit` of each key whose `value` differs from any given one.
+///
+/// They are the first of each value, and twice as many of those: at most half of them equal the given value.
+pub fn first_of_others(rows: Rel, keys: &[Expr], value: &Expr, order: &[Order], limit: usize) -> Rel {
+    let first = |rows: Rel, partition: Vec<Expr>, limit: usize| {
+        let width = rows.width();
+        // As distinct keys do, they outlast a time to live that is set at a restore.
+        let ttl_ms = [(!rows.is_batch).then_some(0), None];
+        Rel { ttl_ms, ..rows.rank(partition, order.to_vec(), Some(limit)) }.truncate(width)
+    };
+    let mut known = rows.filter_here(vec![predicate("IS NOT NULL", vec![value.clone()])]);
+    // No row is late for a regular join.
+    known.fields.iter_mut().for_each(|field| field.role = Role::Plain);
+    first(first(known, [keys, std::slice::from_ref(value)].concat(), limit), keys.to_vec(), 2 * limit)
+}
+
+impl Outer<'_> {
+    /// The part without its first `<>` and without the rows that have NULL there, and that comparison.
+    pub fn without_unequal(&self, part: &Lifted) -> Option<(Lifted, Comparison)> {
+        let unequal =
+            |one| self.only_comparison(std::slice::from_ref(one)).filter(|found| found.name == "<>");
+        let (at, unequal) = (0..).zip(&part.conditions).find_map(|(at, one)| Some((at, unequal(one)?)))?;
+        let Comparison { inner, outer, .. } = &unequal;
+        (is_plain_key(inner) && is_plain_key(outer) && inner.ty == outer.ty).then_some(())?;
+        let rel = part.rel.clone().filter(vec![predicate("IS NOT NULL", vec![inner.clone()])]);
+        let mut known = Lifted { rel, ..part.clone() };
+        known.conditions.remove(at);
+        Some((known, unequal))
+    }
+
+    /// A part with two rows for each key, which has a partner for the same outer rows. It needs a `<>` and one inequality.
+    pub fn two_witnesses(&self, part: &Lifted) -> Option<Lifted> {
+        let is_nested = [self.rows, &part.rel].iter().any(|rel| rel.has_expr(&has_parameter));
+        (self.settings.skips_equal_rows() && !is_nested && !self.values.iter().any(has_parameter))
+            .then_some(())?;
+        let (known, unequal) = self.without_unequal(part)?;
+        let Comparison { keys, name, inner, .. } = self.only_comparison(&known.conditions)?;
+        let keys = Vec::from_iter(keys.into_iter().map(|key| key.inner));
+        let (inputs, on) = ([self.rows.clone(), part.rel.clone()], self.beside(self.rows, &part.conditions));
+        // On a stream, each change of the two meets the outer values of its key. The earliest rows seldom change.
+        let are_steady = part.rel.is_batch || name.starts_with('<') && part.rel.role_of(&inner).is_row_time();
+        let are_plain = keys.iter().chain([&inner]).all(is_plain_key);
+        (name != "<>" && are_steady && are_plain && may_multiply(&inputs, &on)).then_some(())?;
+        let order = [Order { expr: inner, descending: name.starts_with('>'), nulls_first: false }];
+        Some(Lifted {
+            rel: first_of_others(part.rel.clone(), &keys, &unequal.inner, &order, 1),
+            ..part.clone()
+        })
+    }
+}
