@@ -26,10 +26,12 @@ pub enum Event {
     Columns(Vec<(String, String)>),
     ColumnDropped(String),
     IndexDropped(String),
-    /// Rows are gone without events. Like the next two, it has the cause.
+    /// Rows are gone without events. Like the next three, it has the cause.
     Emptied(String),
     /// Values outside the key may have changed without events.
     Rewritten(String),
+    /// So may those of the key.
+    Rekeyed(String),
     /// Any row may have come, gone or changed without an event.
     Doubt(String),
     /// The next rows may have another key, which only the catalog tells.

@@ -1,4 +1,4 @@
-//! Migrations that rewrite a key, in a target that keeps rows.
+//! Migrations that rewrite a key, in a target that is not swept.
 
 use super::{Pipeline, pair};
 use crate::servers::database::Product;
@@ -74,7 +74,7 @@ fn a_key_that_keeps_its_values_goes_on() {
          ALTER TABLE t RENAME next TO id; ALTER TABLE t ADD PRIMARY KEY (id), ALTER n TYPE INT USING n + 1; COMMIT",
     );
     pipeline.await_rows("t", "id, n", &["1|1", "3|31", "4|41", "5000000000|6"]);
-    assert!(!pipeline.output().contains("new keys"));
+    assert!(!pipeline.output().contains("stand twice"));
 }
 
 #[test]
@@ -89,18 +89,52 @@ fn a_key_that_is_also_renamed_gets_a_warning() {
     pipeline.wait_for("if the key's values have changed");
 }
 
-#[test]
-fn a_shared_target_is_checked_too() {
-    let Some((source, target)) = pair(Product::Postgres) else { return };
-    source.run("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)");
-    let mut pipeline = Pipeline::new(&source, &target, "pipeline:\n  shared-targets: true");
+/// No sweep mends its target.
+fn shared(tables: &str, more: &str) -> Option<Pipeline> {
+    let (source, target) = pair(Product::Postgres)?;
+    source.run(tables);
+    let mut pipeline = Pipeline::new(&source, &target, &format!("pipeline:\n  shared-targets: true\n{more}"));
     pipeline.start();
-    pipeline.wait_for("tables: 1 following");
+    pipeline.wait_for(" following");
+    pipeline.await_equal("t");
     pipeline.await_checkpoint();
-    source.run("ALTER TABLE t ALTER id TYPE INT USING id + 1");
+    Some(pipeline)
+}
+
+#[test]
+fn partitions_and_shared_targets_are_checked_too() {
+    let tables = "CREATE TABLE t (id INT, r INT, PRIMARY KEY (id, r)) PARTITION BY LIST (r);
+        CREATE TABLE t_1 PARTITION OF t DEFAULT; INSERT INTO t VALUES (1, 1)";
+    let Some(mut pipeline) = shared(tables, "") else { return };
+    pipeline.source.run("ALTER TABLE t ALTER id TYPE bigint USING id + 1");
     pipeline.wait_for("lacks some of the new keys");
     pipeline.kill();
-    target.database().run(&format!("DROP TABLE {}.t", target.name()));
+    pipeline.target.database().run(&format!("DROP TABLE {}.t", pipeline.target.name()));
+    pipeline.start();
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_row_that_passes_the_filter_now_is_no_new_key() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1)";
+    let filter = "transform:\n  - source-table: public.t\n    filter: n > 0";
+    let Some(mut pipeline) = shared(tables, filter) else { return };
+    pipeline.source.run(
+        "INSERT INTO t VALUES (2, -2); ALTER TABLE t ALTER id TYPE bigint, ALTER n TYPE INT USING abs(n)",
+    );
+    pipeline.await_equal("t");
+}
+
+#[test]
+fn a_key_is_the_same_in_the_spellings_of_both_its_types() {
+    let tables = "CREATE TABLE t (id numeric(9), d date, n INT, PRIMARY KEY (id, d)); INSERT INTO t VALUES (10, '2024-01-01', 0)";
+    let Some(mut pipeline) = shared(tables, "") else { return };
+    pipeline.kill();
+    pipeline.source.run(
+        "BEGIN; UPDATE t SET n = 1; INSERT INTO t VALUES (1, '2024-01-01', 0), (100, '2024-01-01', 0);
+         ALTER TABLE t ALTER id TYPE numeric(12, 2), ALTER d TYPE timestamp;
+         UPDATE t SET n = 2 WHERE id = 10; DELETE FROM t WHERE id = 1; COMMIT",
+    );
     pipeline.start();
     pipeline.await_equal("t");
 }

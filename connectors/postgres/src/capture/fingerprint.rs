@@ -37,8 +37,8 @@ pub struct Suspicion {
 pub enum Kind {
     /// Of columns outside the declared key.
     Values,
-    /// Rows may have come, or have other keys.
     Keys,
+    NewRows,
     LostRows,
     /// Changes of any kind may be missing from the log.
     Events,
@@ -202,7 +202,7 @@ impl Fingerprint {
                         }
                     }
                 }
-                _ => suspect(format!("the partition {quoted} was attached to it"), Kind::Keys, false),
+                _ => suspect(format!("the partition {quoted} was attached to it"), Kind::NewRows, false),
             }
         }
         Ok(all)

@@ -230,7 +230,11 @@ fn report(
         scan.report(|| Event::Emptied(cause.clone()));
     }
     if !has_lost_rows || now.files.keys().any(|part| !before.files.contains_key(part)) {
-        scan.report(|| if kind == Kind::Values { Event::Rewritten(cause) } else { Event::Doubt(cause) });
+        scan.report(|| match kind {
+            Kind::Values => Event::Rewritten(cause),
+            Kind::Keys => Event::Rekeyed(cause),
+            _ => Event::Doubt(cause),
+        });
     }
 }
 

@@ -176,7 +176,11 @@ fn changes(tables: &Tables, link: &Link, batches: &[ChangeBatch]) -> Result<Chan
         (&link.conversion, if tables.is_upsert(link) { Filtered::Deleted } else { Filtered::Dropped });
     let rows =
         conversion.keyed(conversion.apply(&ChangeBatch::concat(batches)?, filtered)?, link.is_waiting())?;
-    if tables.is_stream { Ok(rows) } else { Net::default().last_rows(&rows, &conversion.layout.key) }
+    match (tables.is_stream, link.is_waiting()) {
+        (true, _) => Ok(rows),
+        (false, true) => conversion.hasher.last_rows(&conversion.layout, &rows),
+        (false, false) => Net::default().last_rows(&rows, &conversion.layout.key),
+    }
 }
 
 /// The order between shards is lost. A row that has moved from one to another must stay, so deletes come first.

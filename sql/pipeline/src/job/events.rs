@@ -41,23 +41,17 @@ impl Session<'_> {
     }
 
     fn judge(&mut self, at: usize, event: &Event) -> Result<()> {
-        if let Event::ColumnDropped(name) = event
-            && self.tables.links[at].had_in_key(name)
-        {
-            let state = &mut self.tables.links[at].state;
-            (state.key_doubt.may_have_new_values, state.may_lack_columns) = (true, true);
-            self.reread(at, format!("its key's column '{name}' was replaced"), true);
-            return Ok(());
-        }
-        if matches!(event, Event::Emptied(_)) && self.tables.skips(&self.tables.links[at]) {
-            self.tables.links[at].state.key_doubt.may_lack_rows = true;
-        }
+        let is_skipped = self.tables.skips(&self.tables.links[at]);
+        self.tables.links[at].doubt_key_after(event, is_skipped);
         let (policy, LinkState { source, tolerated, .. }) =
             (&self.task.pipeline.policy, &self.tables.links[at].state);
         let has_ids = source.id != 0;
         let (cause, may_lack_rows) = match event {
             Event::Columns(logged) if !drift::fits(source, logged, tolerated) => {
                 ("the log has rows with other columns".into(), false)
+            }
+            Event::ColumnDropped(name) if self.tables.links[at].had_in_key(name) => {
+                (format!("its key's column '{name}' was replaced"), true)
             }
             Event::ColumnDropped(name)
                 if source.columns.iter().any(|own| own.field.name.eq_ignore_ascii_case(name)) =>
@@ -99,7 +93,7 @@ impl Session<'_> {
                 }
                 (cause.clone(), true)
             }
-            Event::Doubt(cause) => (cause.clone(), true),
+            Event::Doubt(cause) | Event::Rekeyed(cause) => (cause.clone(), true),
             Event::Rewritten(cause) => (cause.clone(), false),
             _ => return Ok(()),
         };

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use flott_cdc::Event;
 use flott_connector_base::mirror::TableName;
 use flott_dataflow::notices;
 use flott_schema::Error;
@@ -34,18 +35,43 @@ impl Link {
         self.conversion.key_columns.iter().any(|(_, own)| own == column)
     }
 
-    /// Notes what the catalog tells of its key.
-    pub(super) fn doubt_key(&mut self, drift: &Drift) {
-        let is_rewritten = drift.rewritten.iter().any(|name| self.is_in_key(name));
-        let renamed = drift.renamed.iter().filter(|(_, new)| self.is_in_key(new));
-        let former_names = Vec::from_iter(renamed.map(|(old, _)| old.clone()));
+    fn note_new_keys(&mut self) {
         let doubt = &mut self.state.key_doubt;
-        doubt.may_have_new_values |= is_rewritten;
-        doubt.former_names.extend(former_names);
+        doubt.may_have_new_values = true;
         // The log's rows with the former name have no key, and are dropped.
-        doubt.may_lack_rows |= is_rewritten && !doubt.former_names.is_empty();
+        doubt.may_lack_rows |= !doubt.former_names.is_empty();
+    }
+
+    /// Other rows may pass its filter now.
+    fn note_new_values(&mut self) {
+        self.state.key_doubt.may_lack_rows |= self.conversion.has_filter;
+    }
+
+    /// Notes what the catalog tells.
+    pub(super) fn doubt_key(&mut self, drift: &Drift) {
+        for (old, new) in &drift.renamed {
+            let has_taken_name =
+                drift.dropped.contains(new) || drift.renamed.iter().any(|(other, _)| other == new);
+            if self.is_in_key(new) && !has_taken_name {
+                self.state.key_doubt.former_names.push(old.clone());
+            }
+        }
+        for name in &drift.rewritten {
+            if self.is_in_key(name) { self.note_new_keys() } else { self.note_new_values() }
+        }
         if self.is_fresh {
-            *doubt = KeyDoubt::unread();
+            self.state.key_doubt = KeyDoubt::unread();
+        }
+    }
+
+    /// Notes what the capture tells, which also knows of partitions and of the labels of enums.
+    pub(super) fn doubt_key_after(&mut self, event: &Event, is_skipped: bool) {
+        match event {
+            Event::Rekeyed(_) => self.note_new_keys(),
+            Event::Rewritten(_) => self.note_new_values(),
+            Event::ColumnDropped(name) => self.state.key_doubt.may_have_new_values |= self.had_in_key(name),
+            Event::Emptied(_) => self.state.key_doubt.may_lack_rows |= is_skipped,
+            _ => {}
         }
     }
 

@@ -135,6 +135,7 @@ impl<'a> Evolution<'a> {
     /// Has a column written as `stored`.
     fn write(&self, field: &Field, stored: &Field, steps: &mut Steps) {
         let is_verbatim = self.wanted.verbatim.contains(&field.name) && stored.native == field.native;
+        steps.hasher.verbatim.extend(is_verbatim.then(|| field.name.clone()));
         steps.hasher.long_numbers.extend(is_long_number(stored).then(|| field.name.clone()));
         steps
             .layout

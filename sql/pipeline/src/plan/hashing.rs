@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{ArrayRef, StringViewArray};
-use flott_connector_base::mirror::Field;
+use flott_connector_base::mirror::{Field, Layout};
 use flott_dataflow::columnar::{ChangeBatch, KeyColumn, key_hashes};
 use flott_schema::Result;
 use flott_types::Column;
+use flott_types::held::Net;
 
 use super::types::Limit;
 
@@ -15,12 +16,20 @@ use super::types::Limit;
 pub struct Hasher {
     /// The target's numbers that pass as text. Its server takes `1` and `1.00` for one.
     pub long_numbers: Vec<String>,
+    /// The target's other numbers, and its times, that pass as their server's text.
+    pub verbatim: Vec<String>,
     /// The columns of the key that would round or pad some values. No hash would find those again.
     pub limits: Vec<(Field, Limit)>,
 }
 
 fn without_trailing_zeros(number: &str) -> &str {
     if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number }
+}
+
+/// The same text for a number of any scale, and for a day as a date or a timestamp.
+fn shortest(text: &str) -> &str {
+    let text = text.strip_suffix("+00").unwrap_or(text);
+    without_trailing_zeros(text.strip_suffix(" 00:00:00").unwrap_or(text))
 }
 
 impl Limit {
@@ -40,6 +49,26 @@ impl Limit {
 }
 
 impl Hasher {
+    /// The last row of each key, even if the rows spell one key in several ways, as before and after a change of its type.
+    pub fn last_rows(&self, Layout { columns, key, .. }: &Layout, rows: &ChangeBatch) -> Result<ChangeBatch> {
+        let mut all = rows.columns().to_vec();
+        for at in key {
+            let (name, own) = (&columns[*at].name, &rows.columns()[*at]);
+            let has_spellings = self.long_numbers.contains(name) || self.verbatim.contains(name);
+            all.push(match own.as_string_view_opt().filter(|_| has_spellings) {
+                Some(texts) => {
+                    Arc::new(StringViewArray::from_iter(texts.iter().map(|text| text.map(shortest))))
+                }
+                None => own.clone(),
+            });
+        }
+        let with =
+            |rows: &ChangeBatch, all| ChangeBatch::new(rows.len(), all)?.with_kinds(rows.kinds().clone());
+        let (width, wide) = (rows.columns().len(), with(rows, all)?);
+        let last = Net::default().last_rows(&wide, &Vec::from_iter(width..width + key.len()))?;
+        with(&last, last.columns()[..width].to_vec())
+    }
+
     /// The hash of the `picked` columns in each row.
     pub fn hashes(&self, columns: &[Column], rows: &ChangeBatch, picked: &[usize]) -> Result<Vec<u64>> {
         let values = |at: &usize| -> ArrayRef {
