@@ -84,3 +84,24 @@ fn a_negated_inequality_is_a_key() {
         }
     }
 }
+
+#[test]
+fn null_is_one_of_the_values_that_are_distinct() {
+    let other = "b.k = a.k AND b.s IS DISTINCT FROM a.s";
+    let join = format!("t a LEFT JOIN u b ON {other}");
+    let nearest = [
+        format!(
+            "SELECT id, (SELECT id FROM u b WHERE {other} AND b.x < a.x ORDER BY x DESC, id LIMIT 1) FROM t a"
+        ),
+        first_pairs(&join, "ABS(a.x - b.x) NULLS LAST, b.id", 1),
+    ];
+    check(&nearest, "LAST_VALUE", &[&BATCH, &STREAMING]);
+    let first = [
+        first_pairs(&join, "b.x, b.id", 1),
+        format!("SELECT id FROM t a WHERE EXISTS (SELECT * FROM u b WHERE {other} AND b.ts < a.ts)"),
+    ];
+    check(&first, "limit=[2]", &[&BATCH, &STREAMING]);
+    let total =
+        format!("SELECT id, (SELECT COUNT(*) + SUM(m) FROM u b WHERE {other} AND b.x <= a.x) FROM t a");
+    check(&[total], "Over", &[&BATCH]);
+}

@@ -8,9 +8,7 @@ use flott_types::Type;
 use super::apply::has_parameter;
 use super::op::Op;
 use super::rel::{Field, Rel, Role};
-use crate::exprs::{
-    ExprExt, all_of, columns, inequalities, is_plain_key, may_fail_in_passing, rejects_nulls,
-};
+use crate::exprs::{ExprExt, all_of, columns, inequalities, may_fail_in_passing, rejects_nulls};
 
 /// Larger offsets from a row time bound nothing, and could overflow.
 const OFFSET_MAX_MS: i64 = 1 << 50;
@@ -47,17 +45,6 @@ pub fn of_one_side(expr: &Expr, left_width: usize) -> Option<(usize, Expr)> {
     let side = usize::from(*read.first()? >= left_width);
     let fits = expr.is_deterministic() && usize::from(*read.last()? >= left_width) == side;
     fits.then(|| (side, expr.remap(|at| at - side * left_width)))
-}
-
-/// The operands of a `<>` between the two sides, each over its own. Rows may be grouped by them.
-pub fn unequal_sides(condition: &Expr, left_width: usize) -> Option<[Expr; 2]> {
-    let ("<>", [one, other]) = condition.as_call()? else { return None };
-    match (of_one_side(one, left_width)?, of_one_side(other, left_width)?) {
-        ((0, left), (1, right)) | ((1, right), (0, left)) if left.ty == right.ty => {
-            Some([left, right]).filter(|both| both.iter().all(is_plain_key))
-        }
-        _ => None,
-    }
 }
 
 /// A time column plus a constant.

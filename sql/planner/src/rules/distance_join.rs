@@ -11,7 +11,7 @@ use super::decorrelation::{first_of_others, may_have_many_pairs, nearest_partner
 use super::properties::{join_below, may_differ, replace_join_below};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, fixed_unit_ms, is_exact, is_safe, predicate, scale_of};
-use crate::logical::{JoinKey, Joining, Op, Order, Rel, Role, Unnest, of_one_side, unequal_sides};
+use crate::logical::{JoinKey, Joining, Op, Order, Rel, Role, Unequal, Unnest, of_one_side};
 use crate::settings::PlannerSettings;
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
@@ -56,7 +56,7 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let ties = rest.iter().filter(|key| reads(side, &key.expr)).map(own).collect::<Option<Vec<_>>>()?;
     let (Joining { mut keys, rest, .. }, partners) = (Joining::of(&join.inputs, on), &join.inputs[side]);
     let mut unequal = match &rest[..] {
-        [only] if settings.skips_equal_rows() => unequal_sides(only, width),
+        [only] if settings.skips_equal_rows() => Unequal::between(only, width),
         _ => None,
     };
     // A limit on the distance already spares the pairs. At a rounded distance, a tie-breaker may prefer a further row.
@@ -69,7 +69,7 @@ fn rewrite(rel: &mut Rel, settings: &PlannerSettings) -> Option<()> {
     let mut values = [left, right];
     values.rotate_left(1 - side);
     keys.iter_mut().for_each(|key| key.sides.rotate_left(1 - side));
-    unequal.iter_mut().for_each(|both| both.rotate_left(1 - side));
+    unequal.iter_mut().for_each(|unequal| unequal.sides.rotate_left(1 - side));
     let rows = &join.inputs[1 - side];
     let search = Search { partners, keys, values, unequal, ties };
     let candidates = search.candidates(rel, rows, outer[1 - side], settings)?;
@@ -84,8 +84,8 @@ struct Search<'a> {
     partners: &'a Rel,
     keys: Vec<JoinKey>,
     values: [Expr; 2],
-    /// The operands of a `<>`, as where a row must not be its own neighbour.
-    unequal: Option<[Expr; 2]>,
+    /// As where a row must not be its own neighbour.
+    unequal: Option<Unequal>,
     ties: Vec<Order>,
 }
 
@@ -146,7 +146,7 @@ impl Search<'_> {
         let partition = Vec::from_iter(keys.chain([both.column(width - 1)]));
         match &self.unequal {
             // A row may then have its candidates twice, which the rank above does not mind.
-            Some([_, value]) => first_of_others(both, &partition, value, &self.ties, 1),
+            Some(unequal) => first_of_others(both, &partition, (unequal, 1), &self.ties, 1),
             None => both.rank(partition, self.ties.clone(), Some(1)).truncate(width),
         }
     }
@@ -156,8 +156,8 @@ impl Search<'_> {
             let name = if *null_safe { "IS NOT DISTINCT FROM" } else { "=" };
             predicate(name, vec![own.clone(), other.remap(|at| at + rows.width())])
         };
-        let differs = |[own, other]: &[Expr; 2]| {
-            predicate("<>", vec![own.clone(), other.remap(|at| at + rows.width())])
+        let differs = |unequal: &Unequal| {
+            unequal.differs(&unequal.sides[0], &unequal.sides[1].remap(|at| at + rows.width()))
         };
         let on =
             self.keys.iter().map(equality).chain([more]).chain(self.unequal.iter().map(differs)).collect();

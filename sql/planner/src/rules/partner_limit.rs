@@ -13,7 +13,7 @@ use super::decorrelation::first_of_others;
 use super::properties::{is_by_window, join_below, keeps_all, may_multiply, replace_join_below};
 use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, inequalities, is_plain_key, rejects_nulls, widened_column};
-use crate::logical::{Aggregate, Joining, Op, Order, Rel, Role, of_one_side, unequal_sides};
+use crate::logical::{Aggregate, Joining, Op, Order, Rel, Role, Unequal, of_one_side};
 use crate::settings::{PlannerSettings, Revision};
 
 pub const RULE: Rewrite = Rewrite::Planned(|rel, settings| _ = rewrite(rel, settings));
@@ -205,7 +205,7 @@ impl Reader {
             }
         }
         let unequal = match &rest[..] {
-            [only] if self.ranks_others && !outer[side] => unequal_sides(only, width),
+            [only] if self.ranks_others && !outer[side] => Unequal::between(only, width),
             _ => None,
         };
         let order = match (&self.order, &rest[..]) {
@@ -228,8 +228,8 @@ impl Reader {
         (self.limit == 1 || order.is_empty() || join.is_batch || join.updates).then_some(())?;
         let are_plain = keys.iter().chain(order.iter().map(|key| &key.expr)).all(is_plain_key);
         (are_plain && !keys.is_empty() && !is_by_window(input, &keys)).then_some(())?;
-        if let Some(both) = unequal {
-            return Some(first_of_others(input.clone(), &keys, &both[side], &order, self.limit));
+        if let Some(unequal) = &unequal {
+            return Some(first_of_others(input.clone(), &keys, (unequal, side), &order, self.limit));
         }
         // No row is late for a regular join.
         let mut rows = input.clone();

@@ -12,7 +12,7 @@ use flott_types::Type;
 use super::outer::{Comparison, Lifted, Outer};
 use super::running::{Probes, Reach};
 use crate::exprs::{is_safe, predicate};
-use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, Unnest, has_parameter};
+use crate::logical::{Aggregate, Analytic, Order, Over, Rel, Role, Unequal, Unnest, has_parameter};
 use crate::settings::Revision;
 
 /// Each of n nearest rows is taken from a copy of all n, so the cost is quadratic in this.
@@ -41,9 +41,9 @@ fn with_previous(rows: Rel, comparison: &Comparison, ties: &[Order], values: &[E
 
 /// Of the values of the nearest row, and then of the row before its run, those of the one that differs from `outer`.
 /// Each row has its compared value first.
-fn of_other_row(both: &[Expr], outer: &Expr) -> Option<Vec<Expr>> {
+fn of_other_row(both: &[Expr], unequal: &Unequal, outer: &Expr) -> Option<Vec<Expr>> {
     let (nearest, earlier) = both.split_at(both.len() / 2);
-    let differs = [nearest, earlier].map(|row| predicate("<>", vec![row[0].clone(), outer.clone()]));
+    let differs = [nearest, earlier].map(|row| unequal.differs(&row[0], outer));
     let chosen = |(nearest, earlier): (&Expr, &Expr)| {
         let none = Expr::null(nearest.ty.clone());
         Expr::call(
@@ -128,7 +128,7 @@ impl Outer<'_> {
             nulls_first: !key.nulls_first,
         };
         let mut ties = Vec::from_iter(ties.iter().map(reversed));
-        let compared = unequal.iter().map(|unequal| unequal.inner.clone());
+        let compared = unequal.iter().map(|unequal| unequal.sides[0].clone());
         // Both window functions must see the same runs.
         ties.extend(compared.clone().map(|expr| Order { expr, descending: false, nulls_first: true }));
         let read =
@@ -151,17 +151,20 @@ impl Outer<'_> {
         let previous = merged.values.split_off(ties.len() + read.len());
         let read = merged.values.split_off(ties.len());
         merged.over.order.extend(merged.values.drain(..).zip(ties).map(|(expr, key)| Order { expr, ..key }));
-        let last = |value: &Expr, filter: Expr| {
-            let (value, filter) = (value.clone(), Some(filter));
+        let last = |value: &Expr, filter: &Expr| {
+            let (value, filter) = (value.clone(), Some(filter.clone()));
             (Extent::RUNNING, Analytic::Value { pick, value, filter, skips_nulls: false })
         };
         let is_row = read.last()?;
-        let starts_run = || predicate("<>", vec![read[0].clone(), previous[0].clone()]);
-        let calls = read.iter().map(|value| last(value, is_row.clone()));
-        let (mut rel, mut columns) =
-            merged.probes(calls.chain(previous.iter().map(|value| last(value, starts_run()))).collect());
+        let mut calls = Vec::from_iter(read.iter().map(|value| last(value, is_row)));
         if let Some(unequal) = &unequal {
-            columns = of_other_row(&columns, &self.substituted(&unequal.outer, &merged.conditions))?;
+            let starts_run = unequal.differs(&read[0], &previous[0]);
+            calls.extend(previous.iter().map(|value| last(value, &starts_run)));
+        }
+        let (mut rel, mut columns) = merged.probes(calls);
+        if let Some(unequal) = &unequal {
+            columns =
+                of_other_row(&columns, unequal, &self.substituted(&unequal.sides[1], &merged.conditions))?;
         }
         let (mut is_found, is_outer) = (columns.pop()?, kind == Probes::Rows { is_outer: true });
         let is_near = |far: &Comparison, value| self.substituted(&far.of(value), &merged.conditions);

@@ -9,7 +9,7 @@ use flott_expr::Expr;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use super::outer::{Comparison, Lifted, Outer, equal};
+use super::outer::{Lifted, Outer};
 use super::running::Probes;
 use crate::exprs::{ExprExt, is_exact, predicate};
 use crate::logical::{Aggregate, Rel};
@@ -113,10 +113,15 @@ impl Outer<'_> {
 
     /// The same for counts and exact sums with a `<>` beside the conditions of one pass.
     pub fn except(&self, rel: &Rel, part: &Lifted, calls: &[Aggregate], kind: Probes) -> Option<Lifted> {
-        let (known, Comparison { inner, outer, .. }) = self.without_unequal(part)?;
-        let (mut same, parts) = (known.clone(), Parts::of(calls)?);
-        same.conditions.push(equal("=", inner, outer.clone()));
-        self.subtracted(self.two_passes(rel, (part, [same, known]), &parts.counted()?, kind)?, &parts, &outer)
+        let (known, unequal) = self.without_unequal(part)?;
+        let (mut same, parts, [inner, outer]) = (known.clone(), Parts::of(calls)?, &unequal.sides);
+        same.conditions.push(unequal.equals(inner, outer));
+        let compared = if unequal.null_safe { &Expr::boolean(true) } else { outer };
+        self.subtracted(
+            self.two_passes(rel, (part, [same, known]), &parts.counted()?, kind)?,
+            &parts,
+            compared,
+        )
     }
 
     /// The same for rows whose start and end enclose the outer value.

@@ -2,37 +2,44 @@
 
 use flott_expr::Expr;
 
-use super::outer::{Comparison, Lifted, Outer};
-use crate::exprs::{is_plain_key, predicate};
-use crate::logical::{Order, Rel, Role, has_parameter};
+use super::outer::{Comparison, Lifted, Outer, is_outer_only};
+use crate::exprs::is_plain_key;
+use crate::logical::{Order, Rel, Role, Unequal, has_parameter};
 use crate::rules::properties::may_multiply;
 
-/// Rows that include the first `limit` of each key whose `value` differs from any given one.
+/// Rows that include the first `limit` of each key whose value on this `side` differs from any given one.
 ///
 /// They are the first of each value, and twice as many of those: at most half of them equal the given value.
-pub fn first_of_others(rows: Rel, keys: &[Expr], value: &Expr, order: &[Order], limit: usize) -> Rel {
+pub fn first_of_others(
+    rows: Rel,
+    keys: &[Expr],
+    (unequal, side): (&Unequal, usize),
+    order: &[Order],
+    limit: usize,
+) -> Rel {
     let first = |rows: Rel, partition: Vec<Expr>, limit: usize| {
         let width = rows.width();
         // As distinct keys do, they outlast a time to live that is set at a restore.
         let ttl_ms = [(!rows.is_batch).then_some(0), None];
         Rel { ttl_ms, ..rows.rank(partition, order.to_vec(), Some(limit)) }.truncate(width)
     };
-    let mut known = rows.filter_here(vec![predicate("IS NOT NULL", vec![value.clone()])]);
+    let mut known = rows.filter_here(unequal.known(side));
     // No row is late for a regular join.
     known.fields.iter_mut().for_each(|field| field.role = Role::Plain);
-    first(first(known, [keys, std::slice::from_ref(value)].concat(), limit), keys.to_vec(), 2 * limit)
+    first(first(known, [keys, &unequal.sides[side..=side]].concat(), limit), keys.to_vec(), 2 * limit)
 }
 
 impl Outer<'_> {
-    /// The part without its first `<>` and without the rows that have NULL there, and that comparison.
-    pub fn without_unequal(&self, part: &Lifted) -> Option<(Lifted, Comparison)> {
-        let unequal =
-            |one| self.only_comparison(std::slice::from_ref(one)).filter(|found| found.name == "<>");
-        let (at, unequal) = (0..).zip(&part.conditions).find_map(|(at, one)| Some((at, unequal(one)?)))?;
-        let Comparison { inner, outer, .. } = &unequal;
-        (is_plain_key(inner) && is_plain_key(outer) && inner.ty == outer.ty).then_some(())?;
-        let rel = part.rel.clone().filter(vec![predicate("IS NOT NULL", vec![inner.clone()])]);
-        let mut known = Lifted { rel, ..part.clone() };
+    /// The part without its first `<>` and without the rows that never pass that. Also returns the `<>`, with the value of
+    /// the row first.
+    pub fn without_unequal(&self, part: &Lifted) -> Option<(Lifted, Unequal)> {
+        let of_row = |condition: &Expr| {
+            let mut unequal = Unequal::of(condition)?;
+            unequal.sides.sort_by_key(|value| self.is_read_by(value));
+            (!has_parameter(&unequal.sides[0]) && is_outer_only(&unequal.sides[1])).then_some(unequal)
+        };
+        let (at, unequal) = (0..).zip(&part.conditions).find_map(|(at, one)| Some((at, of_row(one)?)))?;
+        let mut known = Lifted { rel: part.rel.clone().filter(unequal.known(0)), ..part.clone() };
         known.conditions.remove(at);
         Some((known, unequal))
     }
@@ -52,7 +59,7 @@ impl Outer<'_> {
         (name != "<>" && are_steady && are_plain && may_multiply(&inputs, &on)).then_some(())?;
         let order = [Order { expr: inner, descending: name.starts_with('>'), nulls_first: false }];
         Some(Lifted {
-            rel: first_of_others(part.rel.clone(), &keys, &unequal.inner, &order, 1),
+            rel: first_of_others(part.rel.clone(), &keys, (&unequal, 0), &order, 1),
             ..part.clone()
         })
     }
