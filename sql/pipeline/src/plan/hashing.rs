@@ -16,7 +16,7 @@ use super::types::Limit;
 pub struct Hasher {
     /// The target's numbers that pass as text. Its server takes `1` and `1.00` for one.
     pub long_numbers: Vec<String>,
-    /// The target's other numbers, and its times, that pass as their server's text.
+    /// The target's decimals and times that pass as their server's text.
     pub verbatim: Vec<String>,
     /// The columns of the key that would round or pad some values. No hash would find those again.
     pub limits: Vec<(Field, Limit)>,
