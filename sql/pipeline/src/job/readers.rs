@@ -26,7 +26,6 @@ use flott_types::connector::Lookup;
 use flott_types::held::Net;
 use hashbrown::HashSet;
 
-use super::rekeying::has_other_keys;
 use crate::plan::conversion::{Conversion, Filtered, retained};
 
 /// Of the rows that a thread writes at once.
@@ -393,8 +392,15 @@ impl Reader {
             work.stop.check()
         })?;
         let touched = work.touched.read().unwrap_or_else(PoisonError::into_inner);
-        let has_all = present.iter().zip(is_found).all(|(key, is_found)| is_found || touched.contains(key));
-        if has_all { Ok(()) } else { Err(has_other_keys(&keys.name)) }
+        if present.iter().zip(is_found).all(|(key, is_found)| is_found || touched.contains(key)) {
+            return Ok(());
+        }
+        Err(Error::configuration(format!(
+            "a migration has rewritten the table's key, and the target '{}' lacks some of the new keys; \
+             it keeps its rows under the old ones, so they would stand twice",
+            keys.name
+        ))
+        .with_remedy("rename or drop the target: the job then creates it anew"))
     }
 
     fn delete(&mut self, work: &Work, keys: Vec<ChangeBatch>) -> Result<()> {

@@ -5,23 +5,13 @@
 use std::collections::BTreeMap;
 
 use flott_cdc::Event;
-use flott_connector_base::mirror::TableName;
 use flott_dataflow::notices;
-use flott_schema::Error;
 
 use super::readers::{Kind, Work};
 use super::state::{KeyDoubt, LinkState};
 use super::supervisor::Session;
 use super::tables::Link;
 use crate::plan::drift::Drift;
-
-pub(super) fn has_other_keys(target: &TableName) -> Error {
-    Error::configuration(format!(
-        "a migration has rewritten the table's key, and the target '{target}' lacks some of the new keys; \
-         it keeps its rows under the old ones, so they would stand twice"
-    ))
-    .with_remedy("rename or drop the target: the job then creates it anew")
-}
 
 impl KeyDoubt {
     /// Of a table that its target has not got yet.
