@@ -81,9 +81,13 @@ pub(crate) struct Orders {
 
 impl Orders {
     pub fn new(batch: &ChangeBatch, order: &[SortKey]) -> Self {
-        let encoder = Encoder::of_keys(order.iter().map(|key| &batch.columns()[key.column]));
-        let mut bytes = Vec::with_capacity(batch.len() * order.len() * 8);
-        let ends = (0..batch.len()).map(|row| {
+        Self::by(&Encoder::of_keys(order.iter().map(|key| &batch.columns()[key.column])), batch.len(), order)
+    }
+
+    /// The encoder has the columns of the order.
+    pub fn by(encoder: &Encoder, rows: usize, order: &[SortKey]) -> Self {
+        let mut bytes = Vec::with_capacity(rows * order.len() * 8);
+        let ends = (0..rows).map(|row| {
             encoder.put_ordered(order, row, &mut bytes);
             bytes.len()
         });

@@ -4,6 +4,7 @@ mod aggregates;
 mod answers;
 mod anti_joins;
 mod batches;
+mod best_partners;
 mod captures;
 mod cases;
 mod catalogs;

@@ -3,6 +3,7 @@
 pub mod aggregate;
 pub mod join;
 pub(crate) mod keys;
+pub(crate) mod merged;
 pub mod runner;
 pub mod sort;
 pub mod spill;

@@ -2,6 +2,8 @@
 //!
 //! An exchange may put the halves of an update into different batches. They are then two changes, with the same result.
 
+use std::ops::Range;
+
 use flott_dataflow::columnar::{ChangeBatch, Kinds};
 
 use super::pairs::PADDING;
@@ -27,6 +29,14 @@ impl Change {
     pub fn row(self) -> usize {
         self.old.min(self.new) as usize
     }
+}
+
+/// A change, and stored rows that it has yet to be compared with.
+pub struct Run {
+    pub change: Change,
+    pub candidates: Range<u32>,
+    /// Whether it has no other candidates, so that its rows are padded if they have no match by then.
+    pub is_last: bool,
 }
 
 /// Whether a row retracts and the next one adds.

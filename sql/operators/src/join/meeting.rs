@@ -6,7 +6,8 @@ use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, Kinds, RowKind};
 use flott_schema::Result;
 use serde::{Deserialize, Serialize};
 
-use super::changes::Change;
+use super::best::Pruning;
+use super::changes::{Change, Run};
 use super::pairs::{PADDING, Shape, Stored, gather};
 use crate::row::{BATCH_ROWS, Output, is_added};
 
@@ -15,14 +16,6 @@ use crate::row::{BATCH_ROWS, Output, is_added};
 pub enum Semi {
     Matched,
     Unmatched,
-}
-
-/// A change, and stored rows that it has yet to be compared with.
-pub struct Run {
-    pub change: Change,
-    pub candidates: Range<u32>,
-    /// Whether it has no other candidates, so that its rows are padded if they have no match by then.
-    pub is_last: bool,
 }
 
 pub struct Meeting {
@@ -35,6 +28,8 @@ pub struct Meeting {
     semi: Option<Semi>,
     runs: Vec<Run>,
     next: usize,
+    /// Its pairs come before those of the runs.
+    pub pruning: Option<Pruning>,
 }
 
 #[derive(Default)]
@@ -53,7 +48,16 @@ impl Emitted {
 
 impl Meeting {
     pub fn new(side: usize, batch: ChangeBatch, pads: [bool; 2], semi: Option<Semi>) -> Self {
-        Meeting { side, matches: vec![0; batch.len()], batch, pads, semi, runs: Vec::new(), next: 0 }
+        Meeting {
+            side,
+            matches: vec![0; batch.len()],
+            batch,
+            pads,
+            semi,
+            runs: Vec::new(),
+            next: 0,
+            pruning: None,
+        }
     }
 
     /// Whether it is a left row of a semi join that has its match.
@@ -90,6 +94,31 @@ impl Meeting {
 
     /// Emits the next pairs, and returns whether more are left.
     pub fn step(
+        &mut self,
+        shape: &Shape,
+        stored: &mut Stored,
+        now_ms: i64,
+        out: &mut ColumnarOutput<'_>,
+    ) -> Result<bool> {
+        let (Some(pruning), Some(condition)) = (&mut self.pruning, &shape.condition) else {
+            return self.step_runs(shape, stored, now_ms, out);
+        };
+        let reads = |column| condition.reads(column);
+        let pairs = pruning
+            .step(|pairs| condition.test(&gather(self.side, &self.batch, stored, pairs, reads)?, now_ms))?;
+        self.pruning.take_if(|pruning| pruning.is_done());
+        let run = |[new, other]: [u32; 2]| Run {
+            change: Change { old: PADDING, new },
+            candidates: other..other + 1,
+            is_last: false,
+        };
+        let later = std::mem::replace(&mut self.runs, pairs.into_iter().map(run).collect());
+        while self.step_runs(shape, stored, now_ms, out)? {}
+        self.start(later);
+        Ok(true)
+    }
+
+    fn step_runs(
         &mut self,
         shape: &Shape,
         stored: &mut Stored,

@@ -1,5 +1,6 @@
 //! Joins. Input 0 is the left side; the output has all left columns, then all right ones.
 
+pub(crate) mod best;
 mod bounds;
 pub(crate) mod branches;
 mod changes;
@@ -24,12 +25,13 @@ mod spec;
 mod streaming;
 mod temporal;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod texts;
 mod view;
 mod window;
 
 pub use crate::batch::join::ordered::{reversed, successors, with_ties};
+pub use best::Best;
 pub use clocked::ClockedJoin;
 pub use deferred::Deferral;
 pub use dynamic_filter::DynamicFilter;

@@ -22,8 +22,7 @@ use self::index::{Entries, Index, ROW_BYTES, add_spans, find};
 pub use self::index::{RowLimits, SMALL_LOG_BYTES, Visits, Wanted};
 use super::bounds::{Disk, Entry, Target};
 use super::branches::Points;
-use super::changes::Change;
-use super::meeting::Run;
+use super::changes::{Change, Run};
 use super::pairs::Condition;
 use super::partners::{COUNT_BYTES, Partners, has_match};
 use super::side::{Place, Side};
@@ -144,7 +143,11 @@ impl Search {
                 index = Index { scans: SCANS_MAX, anchors, is_used: true, ..Index::default() };
                 self.update(&mut index, stored, (key, list))?;
             }
-            if is_fit || index.ordered.is_some() {
+            let shared =
+                if wanted == Wanted::Best { index.shared_blocks(list, changes, limits)? } else { None };
+            if let Some(shared) = shared {
+                visits = Some(Visits { shared, ..Visits::default() });
+            } else if is_fit || index.ordered.is_some() {
                 visits = Some(find(&mut index, list, (changes, wanted), (limits, is_fit))?);
             }
         }

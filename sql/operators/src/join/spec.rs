@@ -1,12 +1,15 @@
 //! The kinds of streaming join, and how each stores its inputs.
 
+use std::sync::Arc;
+
 use flott_dataflow::context::OperatorContext;
 use serde::{Deserialize, Serialize};
 
+use super::best::Best;
 use super::deferred::Deferral;
 use super::interval::Expiry;
 use super::meeting::Semi;
-use super::pairs::Shape;
+use super::pairs::{Condition, Shape};
 use super::partners::{COUNT_BYTES, Partners};
 use super::search::Search;
 use super::side::Layout;
@@ -38,6 +41,9 @@ pub struct StreamingJoin {
     /// A right column in which the readers want only NULL, if it [may skip pairs](Self::may_skip_pairs). It is set for each start.
     #[serde(skip)]
     pub null_tested: Option<usize>,
+    /// The partners that the reader needs, if it [may prune](Self::may_prune). It is set for each start.
+    #[serde(skip)]
+    pub best: Option<Best>,
     /// Makes a left join a semi join. Its right input has only inserts, and the retractions of its left one do not vary.
     /// An interval join can only be `Unmatched`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,6 +74,7 @@ impl StreamingJoin {
             deferral: Deferral::Never,
             has_shortest_ttl: false,
             null_tested: None,
+            best: None,
             semi: None,
             extremes: Vec::new(),
             set: None,
@@ -85,6 +92,18 @@ impl StreamingJoin {
     pub fn may_skip_pairs(&self) -> bool {
         let is_plain = self.semi.is_none() && self.set.is_none() && self.shape.outer == [true, false];
         is_plain && !self.retracts[1] && self.varying.iter().all(Vec::is_empty)
+    }
+
+    /// Whether each pair that it emits stands for good.
+    pub fn may_prune(&self) -> bool {
+        self.semi.is_none() && self.set.is_none() && self.expiry.is_none() && self.retracts == [false; 2]
+    }
+
+    pub(super) fn pruning(&self) -> Option<(&Best, &Arc<dyn Condition>)> {
+        self.best
+            .as_ref()
+            .zip(self.shape.condition.as_ref())
+            .filter(|(_, condition)| Best::serves(&***condition))
     }
 
     /// Whether a left row that has its match is never needed again.

@@ -3,6 +3,9 @@
 //! A stored row starts with its match count if its side is outer. A batch first meets the partners that are at hand,
 //! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities or an `OR`, a `search` picks among those.
 
+mod pruned;
+mod waiting;
+
 use std::collections::VecDeque;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
@@ -10,11 +13,12 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::{Error, Result};
 
-use super::changes::{Change, cancel, changes, starts_update};
-use super::deferred::{Deferral, Deferred, PARTNERS_MIN};
+use super::best::{Kept, Pruning};
+use super::changes::{Change, Run, cancel, changes, starts_update};
+use super::deferred::{Deferral, Deferred};
 use super::extremes;
 use super::interval::Interval;
-use super::meeting::{Meeting, Run, Semi};
+use super::meeting::{Meeting, Semi};
 use super::null_test::NullTest;
 use super::pairs::{PADDING, Stored, part_rows};
 use super::partners::{Partners, has_match};
@@ -24,7 +28,7 @@ use super::set;
 use super::side::{Found, Place, Side};
 use super::spec::StreamingJoin;
 use crate::amend::{Matched, match_retractions};
-use crate::lists::{Lists, entries, is_long};
+use crate::lists::Lists;
 use crate::row::{BATCH_ROWS, Encoded, Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
@@ -35,11 +39,13 @@ const PRELOADED: usize = if cfg!(test) { 2 } else { 128 };
 const FIRST_CHUNK_ROWS: usize = 16;
 
 /// Which rows some changes meet, from a place on.
-#[derive(Clone, PartialEq)]
+#[derive(Clone)]
 enum Reach {
     All,
     /// With the hashes that a search has found.
     Block(Vec<u32>),
+    /// These blocks, whole.
+    Shared(Vec<Place>),
     /// The blocks that a search finds.
     Searched(Wanted),
     /// The same, once the blocks of the last search of their key are joined.
@@ -56,9 +62,11 @@ struct Part {
     stored: Stored,
     /// Stored rows that are not decoded yet, with the slot of their key and the changes that meet them.
     later: VecDeque<(u32, Place, Reach, Vec<Change>)>,
+    /// The searches among kept rows that are still to come.
+    kept: Vec<(Stored, Pruning)>,
     /// Of each row, once a search has needed them.
     limits: RowLimits,
-    /// The changes in `later`, which can only be padded after it.
+    /// The changes in `later` or `kept`, which can only be padded after those.
     unfinished: Vec<Change>,
     /// The most stored rows in the next chunk.
     chunk_rows: usize,
@@ -70,6 +78,7 @@ struct Joining {
     sides: [Side; 2],
     partners: [Partners; 2],
     searches: [Option<Search>; 2],
+    kept: Option<Kept>,
     interval: Option<Interval>,
     null_test: Option<NullTest>,
     /// Snapshots of regular joins have these tables too, though empty.
@@ -118,6 +127,8 @@ impl Spec for StreamingJoin {
             sides: [side(0, "left")?, side(1, "right")?],
             partners: [0, 1].map(|at| spec.partners(at)),
             searches: [0, 1].map(|at| spec.search(ctx, at)),
+            kept: (spec.pruning().filter(|(best, _)| ttl.of(best.side).is_none()))
+                .map(|(best, condition)| Kept::new(ctx, (best, condition), spec.partners(best.side))),
             spec,
             null_test,
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
@@ -185,69 +196,6 @@ impl Joining {
         Ok((rest, matched))
     }
 
-    /// Takes out the updates that need only renew their rows, with the slots that they would have probed.
-    fn take_renewals(
-        &mut self,
-        (side, slots): (usize, &[u32]),
-        changes: &mut Vec<Change>,
-        probed: &mut Vec<(u32, Found)>,
-    ) -> Vec<Change> {
-        let Some(renewals) = &mut self.renewals else { return Vec::new() };
-        let (keys, now_ms) = (self.sides[side].keys(), self.ctx.task.now_ms());
-        let mut has_change = vec![false; keys.slots().len()];
-        for Change { old, new } in changes.iter().copied() {
-            has_change[slots[old.min(new) as usize] as usize] |=
-                old.max(new) == PADDING || self.items.get(old) != self.items.get(new);
-        }
-        let mut is_taken = vec![false; has_change.len()];
-        probed.retain(|(slot, found)| {
-            let (_, key, own) = keys.get(*slot);
-            is_taken[*slot as usize] = !has_change[*slot as usize]
-                && self.sides[1 - side].rows(found) >= PARTNERS_MIN
-                && !is_long(own)
-                && entries(own).count() == 1
-                && self.deferred[side].place(key).is_none()
-                && !renewals[side].is_due(key, now_ms);
-            !is_taken[*slot as usize]
-        });
-        changes.extract_if(.., |change| is_taken[slots[change.row()] as usize]).collect()
-    }
-
-    /// Takes out the changes that wait, with the slots that they would have probed.
-    fn defer(
-        &mut self,
-        (side, batch, slots): (usize, &ChangeBatch, &[u32]),
-        changes: &mut Vec<Change>,
-        probed: &mut Vec<(u32, Found)>,
-    ) {
-        let (deferred, keys, other) =
-            (&mut self.deferred[side], self.sides[side].keys(), &self.sides[1 - side]);
-        let mut retracts = vec![false; keys.slots().len()];
-        for change in changes.iter().filter(|change| change.old != PADDING) {
-            retracts[slots[change.row()] as usize] = true;
-        }
-        let new = probed.iter().filter(|(slot, _)| retracts[*slot as usize]).filter_map(|(slot, found)| {
-            let ((_, key, own), partners) = (keys.get(*slot), other.rows(found));
-            // The changes of many rows with one key seldom follow each other.
-            (partners >= PARTNERS_MIN && !is_long(own) && deferred.place(key).is_none())
-                .then_some((key, partners))
-        });
-        deferred.admit(&Vec::from_iter(new), self.ctx.task.now_ms());
-        if deferred.due_ms() == i64::MAX {
-            return;
-        }
-        let places = Vec::from_iter(keys.slots().map(|slot| deferred.place(keys.get(slot).1)));
-        probed.retain(|(slot, _)| places[*slot as usize].is_none());
-        changes.retain(|change| {
-            let Some(place) = places[slots[change.row()] as usize] else { return true };
-            for row in change.rows() {
-                let item = &self.items.get(row)[self.spec.count_bytes(side)..];
-                deferred.push(place, batch.kinds().get(row as usize), item);
-            }
-            false
-        });
-    }
-
     /// Decodes the other side's rows that are at hand, for each key in the batch.
     fn begin(&mut self, side: usize, mut batch: ChangeBatch) -> Result<Part> {
         let slots = self.sides[side].touch(&Keys::of(&batch, self.spec.shape.keys(), &self.ctx)?)?;
@@ -302,19 +250,27 @@ impl Joining {
         if !renewing.is_empty() {
             amended = Some([&renewing[..], &changes].concat());
         }
+        let kept_rows = self.take_kept((side, &slots), &mut probed)?;
+        let kept = self.kept.as_mut().map_or(Ok(Vec::new()), |kept| kept.searches(&batch, &kept_rows))?;
         let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
         let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);
         // For each slot, its candidates, and its positions in `later` if it has more.
         let (mut candidates, mut later) = (vec![(0..0, 0..0); slot_count], VecDeque::new());
         let may_retest = !spec.shape.condition.as_ref().is_some_and(|on| on.sends_letters());
-        let wanted = if spec.semi.is_some() && may_retest { Wanted::of_semi_join(side) } else { Wanted::All };
+        let wanted = match spec.pruning() {
+            Some(_) => Wanted::Best,
+            None if spec.semi.is_some() && may_retest => Wanted::of_semi_join(side),
+            None => Wanted::All,
+        };
         let reach = if self.searches[1 - side].is_some() { Reach::Searched(wanted) } else { Reach::All };
         let mut nearby = self.interval.as_ref().map_or(Ok(None), |interval| interval.nearby(side, &batch))?;
         for (slot, Found { mut at_hand, pages }) in probed.into_iter().filter(|(_, found)| !found.is_empty())
         {
             let (start, first) = (partners.rows(), later.len() as u32);
             let log = at_hand[0].take_if(|at| {
-                reach != Reach::All && spec.expiry.is_none() && other.is_large_log(*at, SMALL_LOG_BYTES)
+                !matches!(reach, Reach::All)
+                    && spec.expiry.is_none()
+                    && other.is_large_log(*at, SMALL_LOG_BYTES)
             });
             at_hand.into_iter().flatten().try_for_each(|at| match &mut nearby {
                 Some(nearby) => nearby.decode(partners, other, keys.get(slot).1, at),
@@ -335,7 +291,8 @@ impl Joining {
             if let Some(nearby) = &nearby {
                 candidates = nearby.narrow(change.row(), candidates);
             }
-            let is_last = more.is_empty();
+            let is_last =
+                more.is_empty() && kept_rows.binary_search_by_key(&change.new, |(row, _)| *row).is_err();
             if !is_last {
                 more.for_each(|at| later[at as usize].3.push(change));
                 unfinished.push(change);
@@ -345,7 +302,7 @@ impl Joining {
         let pads = [side, 1 - side].map(|side| spec.shape.outer[side] && spec.expiry.is_none());
         let mut meeting = Meeting::new(side, batch, pads, spec.semi);
         matched.into_iter().for_each(|row| meeting.matches[row as usize] = 1);
-        meeting.start(changes.iter().map(run).collect());
+        let runs = changes.iter().map(run).collect();
         if let Some(interval) = self.interval.as_ref().filter(|_| !later.is_empty()) {
             let changes = unfinished.iter().map(|change| (slots[change.row()], *change));
             let slices = interval.slices(&meeting, changes, keys, other)?.into_iter();
@@ -354,12 +311,14 @@ impl Joining {
         }
         let (changes, stored) = (amended.unwrap_or(changes), partners.finish()?);
         let chunk_rows = if spec.needs_one_match(side) { FIRST_CHUNK_ROWS } else { BATCH_ROWS };
+        self.start(&mut meeting, &stored, runs)?;
         Ok(Part {
             meeting,
             slots,
             changes,
             stored,
             later,
+            kept,
             limits: RowLimits::default(),
             unfinished,
             chunk_rows,
@@ -371,6 +330,11 @@ impl Joining {
         let (own, other) = own_and_other(&mut self.sides, part.meeting.side);
         let (partners, mut runs) = (&mut self.partners[1 - part.meeting.side], Vec::new());
         partners.store_matches(other, &part.stored.matches)?;
+        if let Some((stored, pruning)) = part.kept.pop() {
+            (part.stored, part.meeting.pruning) = (stored, Some(pruning));
+            part.meeting.start(Vec::new());
+            return Ok(true);
+        }
         if part.unfinished.is_empty() {
             return Ok(false);
         }
@@ -399,9 +363,12 @@ impl Joining {
             if let Reach::Searched(wanted) | Reach::SearchedAgain(wanted) = &mut reach
                 && let Some(search) = &mut self.searches[1 - part.meeting.side]
                 && let wanted = std::mem::replace(wanted, Wanted::All)
-                && let Some(Visits { blocks, next }) =
+                && let Some(Visits { blocks, next, shared }) =
                     search.visits(other, (key, place), (&changes, wanted), batch)?
             {
+                if !shared.is_empty() {
+                    part.later.push_front((slot, place, Reach::Shared(shared), changes));
+                }
                 for (wanted, changes) in next.into_iter().rev() {
                     part.later.push_front((slot, place, Reach::SearchedAgain(wanted), changes));
                 }
@@ -417,7 +384,13 @@ impl Joining {
                     continue;
                 }
                 (Reach::Block(_), _) => partners.add(other, key, place).map(|_| None)?,
-                _ => partners.fill(other, key, place)?,
+                (Reach::Shared(mut blocks), _) => {
+                    while let Some(block) = blocks.pop_if(|_| !partners.is_full()) {
+                        partners.add(other, key, block)?;
+                    }
+                    (!blocks.is_empty()).then_some((place, Reach::Shared(blocks)))
+                }
+                _ => partners.fill(other, key, place)?.map(|next| (next, Reach::All)),
             };
             let candidates = start..partners.rows();
             runs.extend(changes.iter().map(|&change| Run {
@@ -425,8 +398,8 @@ impl Joining {
                 candidates: candidates.clone(),
                 is_last: false,
             }));
-            if let Some(next) = next {
-                part.later.push_front((slot, next, Reach::All, changes));
+            if let Some((next, reach)) = next {
+                part.later.push_front((slot, next, reach, changes));
             }
         }
         if part.later.is_empty() {
@@ -437,7 +410,7 @@ impl Joining {
             }));
         }
         part.stored = partners.finish()?;
-        part.meeting.start(runs);
+        self.start(&mut part.meeting, &part.stored, runs)?;
         Ok(true)
     }
 
@@ -541,6 +514,7 @@ impl Stateful for Joining {
             self.current = Some(part);
             return Ok(true);
         }
+        self.keep((part.meeting.side, &part.meeting.batch), &part.slots)?;
         self.store(part)?;
         for (search, side) in self.searches.iter_mut().zip(&mut self.sides) {
             search.iter_mut().for_each(|search| search.note_writes(side));

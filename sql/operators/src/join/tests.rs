@@ -1,5 +1,6 @@
 //! Streaming joins against nested loops. Rows have a key, a number and a value.
 
+pub(crate) mod best;
 mod null_tests;
 mod subqueries;
 

@@ -143,8 +143,11 @@ impl Plan {
                     let signature =
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
                     let ttl = node.ttl(&self.settings);
-                    let started =
-                        spec.for_start(deferrals[at], ttl.of(0) == shortest_ttl_ms, self.null_tested(at));
+                    let started = spec.for_start(
+                        deferrals[at],
+                        ttl.of(0) == shortest_ttl_ms,
+                        (self.null_tested(at), self.best_partners(at)),
+                    );
                     let (make, has) = self.spec_of(at, &started, &name)?;
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";

@@ -16,7 +16,7 @@ use crate::exprs::ExprExt;
 const COPIES_MIN: i64 = 10;
 
 impl Plan {
-    fn only_reader(&self, at: usize) -> Option<usize> {
+    pub(super) fn only_reader(&self, at: usize) -> Option<usize> {
         let mut readers = (at..self.nodes.len()).filter(|reader| self.nodes[*reader].1.contains(&at));
         readers.next().filter(|_| readers.next().is_none() && !self.roots.contains(&at))
     }

@@ -33,7 +33,8 @@ impl HashJoin {
         senders: &mut Senders,
         links: &[Link],
     ) -> Result<ChangeStream> {
-        let spec = Spec { null_tested: plan.null_tested(at), ..self.spec.clone() };
+        let spec =
+            Spec { null_tested: plan.null_tested(at), best: plan.best_partners(at), ..self.spec.clone() };
         let names = joined_names(plan.nodes[at].1.iter().map(|input| &plan.nodes[*input].0));
         let test = plan.pair_test(
             at,
@@ -130,6 +131,7 @@ impl Lowering<'_> {
             build: usize::from(rows[1] <= rows[0]),
             reads_build_first: false,
             null_tested: None,
+            best: None,
         };
         let broadcast = broadcast_side(&spec, rows);
         let side = |side: usize| ["left", "right"][side];

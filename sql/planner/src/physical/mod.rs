@@ -4,6 +4,7 @@ mod arrival;
 mod bad_pairs;
 mod bad_rows;
 mod batch;
+mod best_partners;
 mod bounds;
 mod branches;
 mod build;

@@ -22,6 +22,14 @@ fn tested(reader: &Node) -> Vec<usize> {
 }
 
 impl Plan {
+    /// Whether nothing depends on how often a join tests each pair.
+    pub(super) fn may_skip_tests(&self, condition: &Option<Expr>) -> bool {
+        let is_counted =
+            |all: &Expr| may_fail_in_passing(all) || all.can_fail() && self.letter_scan().is_some();
+        !self.settings.without_rules
+            && condition.as_ref().is_none_or(|all| all.is_deterministic() && !is_counted(all))
+    }
+
     /// That column of a join, as a position in its right input.
     pub(super) fn null_tested(&self, at: usize) -> Option<usize> {
         let (left_width, output, condition) = match &self.nodes[at].0.step {
@@ -33,14 +41,7 @@ impl Plan {
             }
             _ => return None,
         };
-        // Each pair must be tested as often as it would be otherwise.
-        let is_counted =
-            |all: &Expr| may_fail_in_passing(all) || all.can_fail() && self.letter_scan().is_some();
-        if self.settings.without_rules
-            || condition.as_ref().is_some_and(|all| !all.is_deterministic() || is_counted(all))
-        {
-            return None;
-        }
+        self.may_skip_tests(condition).then_some(())?;
         let each = Vec::from_iter(self.readers(at).map(|(_, reader)| tested(reader)));
         let mut common =
             each.first()?.iter().filter(|column| each.iter().all(|tested| tested.contains(column)));

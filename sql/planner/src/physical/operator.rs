@@ -10,7 +10,7 @@ use flott_table::conflict::FirstWins;
 use flott_table::convert::Convert;
 use flott_table::first::FirstRow;
 use flott_table::join::{
-    ClockedJoin, Deferral, DynamicFilter, MultiJoin, Shape, StreamingJoin, TemporalJoin, WindowJoin,
+    Best, ClockedJoin, Deferral, DynamicFilter, MultiJoin, Shape, StreamingJoin, TemporalJoin, WindowJoin,
 };
 use flott_table::over as spec;
 use flott_table::pattern::{Operand, Timing};
@@ -124,12 +124,12 @@ impl Operator {
         &self,
         deferral: Deferral,
         has_shortest_ttl: bool,
-        null_tested: Option<usize>,
+        (null_tested, best): (Option<usize>, Option<Best>),
     ) -> Operator {
         let mut operator = self.clone();
         if let Operator::Join { spec, .. } = &mut operator {
-            (spec.deferral, spec.has_shortest_ttl, spec.null_tested) =
-                (deferral, has_shortest_ttl, null_tested);
+            (spec.deferral, spec.has_shortest_ttl, spec.null_tested, spec.best) =
+                (deferral, has_shortest_ttl, null_tested, best);
         }
         operator
     }

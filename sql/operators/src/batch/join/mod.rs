@@ -1,5 +1,6 @@
 //! The hash join. Input 0 is the left side, and the keys are the first columns of both.
 
+mod crowding;
 mod filter;
 mod index;
 mod operator;

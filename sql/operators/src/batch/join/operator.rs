@@ -8,6 +8,7 @@ use flott_dataflow::memory::Lease;
 use flott_schema::{Error, Result};
 use flott_types::runtime_filter::KeyCollector;
 
+use super::crowding::Crowding;
 use super::output::Output;
 use super::pass::{Part, Pass, Progress};
 use super::spec::HashJoin;
@@ -33,6 +34,8 @@ pub struct Joining {
     parts: Vec<Part>,
     /// For runtime filters, each with the position of its key on the expected build side.
     collectors: Vec<(usize, KeyCollector)>,
+    /// Of the rows that need only their best partners.
+    crowding: Crowding,
 }
 
 impl Joining {
@@ -55,14 +58,17 @@ impl Joining {
             pass: None,
             parts: Vec::new(),
             collectors: Vec::new(),
+            crowding: Crowding::default(),
         }
     }
 
     /// The side to build a table of, once that can be told.
     fn build_side(&self, part: &Part) -> Option<usize> {
-        if let Some(side) =
-            self.output.branches().and_then(Condition::part_side).filter(|_| self.output.spec.keys() == 0)
-        {
+        let of_parts =
+            self.output.branches().and_then(Condition::part_side).filter(|_| self.output.spec.keys() == 0);
+        // Only a table of the partners spares pairs.
+        let of_best = self.output.best().filter(|_| self.crowding.is_crowded()).map(|best| best.side);
+        if let Some(side) = of_parts.or(of_best) {
             return self.has_ended[side].then_some(side);
         }
         let side = match self.has_ended {
@@ -123,6 +129,9 @@ impl BatchOperator for Joining {
         let spec = &self.output.spec;
         if side == spec.build {
             self.collectors.iter_mut().for_each(|(key, collector)| collector.add(&batch.columns()[*key]));
+        }
+        if self.inputs.is_some() && self.output.best().is_some_and(|best| best.side != side) {
+            self.crowding.add(spec, &batch);
         }
         match (&mut self.inputs, &mut self.pass) {
             _ if self.has_ended[side] => {

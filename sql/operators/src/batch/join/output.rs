@@ -13,7 +13,7 @@ use super::ordered::Operands;
 use super::spec::{HashJoin, JoinKind};
 use super::store::{Pieces, SMALL_BYTES, SMALL_ROWS};
 use crate::batch::spill::used_bytes;
-use crate::join::Condition;
+use crate::join::{Best, Condition};
 use crate::row::arrow_error;
 
 /// The rows that one side contributes to a batch.
@@ -96,6 +96,11 @@ impl Output {
     /// The condition, if it has branches to search by.
     pub fn branches(&self) -> Option<&dyn Condition> {
         self.condition.as_deref().filter(|condition| condition.branch_count() > 0)
+    }
+
+    /// The partners that the reader needs, if the condition lets a search find only those.
+    pub fn best(&self) -> Option<&Best> {
+        self.spec.best.as_ref().filter(|_| self.condition.as_deref().is_some_and(Best::serves))
     }
 
     /// For which of so many pairs the condition holds, if there is one.

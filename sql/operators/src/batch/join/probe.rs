@@ -16,6 +16,7 @@ use super::output::{Output, Rows, sides};
 use super::points::PointIndex;
 use super::store::ROWS_MAX;
 use super::table::{Groups, Table, pair_bytes};
+use crate::join::best::{BestSearch, Seeker};
 use crate::join::branches::Points;
 
 /// The pairs of a step have about so many bytes of strings and nested values at most.
@@ -37,6 +38,8 @@ pub struct Probe {
     /// If the table has an index of points: those of the batch, and the candidates that the last row has left.
     points: Option<Points>,
     candidates: Vec<u32>,
+    /// If the table has an index of the best partners.
+    best: Option<BestSearch>,
     /// Whether rows that need one partner still try a few, before those without one are searched for.
     is_sampling: bool,
     /// Whether each row has had a partner, if rows of this side are emitted by themselves.
@@ -76,7 +79,7 @@ impl Probe {
         let (spec, count) = (&output.spec, batch.len());
         let has_pairs = table.makes_pairs(&batch, output);
         let (keys, wants_ids) = (&batch.columns()[..spec.keys()], output.needs_rows_of(table.side));
-        let found = match table.rows {
+        let mut found = match table.rows {
             0 => Found::default(),
             _ => table.index.find(keys, count, spec.null_keys(keys).as_ref(), wants_ids)?,
         };
@@ -89,10 +92,17 @@ impl Probe {
         let bytes = table.pair_bytes + pair_bytes(batch.columns(), repeats);
         let pairs_max = (PAIRS_BYTES_MAX / bytes.max(1)).clamp(1, ROWS_MAX);
         let operands = || output.operands(1 - table.side, (batch.columns(), count), table.side);
-        let limits = table.ordered.as_ref().map(|_| limits_of(&operands(), count)).unwrap_or_default();
+        let has_limits = table.ordered.is_some() || table.best.is_some();
+        let limits = if has_limits { limits_of(&operands(), count) } else { Vec::new() };
+        let best = table.best.as_ref().map(|index| {
+            let Found { rows, ids } = std::mem::take(&mut found);
+            let seeker = |(row, group)| Some(Seeker { row, group, limits: limits[row as usize]? });
+            BestSearch::new(index, rows.into_iter().zip(ids).filter_map(seeker))
+        });
         let points = table.points.as_ref().zip(output.branches());
         Ok(Probe {
             limits,
+            best,
             points: points.map(|(index, condition)| index.points(condition, 1 - table.side, &batch)),
             candidates: Vec::new(),
             is_sampling: points
@@ -121,6 +131,20 @@ impl Probe {
             return Ok(false);
         }
         let pairs = match &mut table.groups {
+            _ if let Some((search, index)) = self.best.as_mut().zip(table.best.as_ref()) => {
+                let apart =
+                    |pairs: &[[u32; 2]]| [0, 1].map(|at| Vec::from_iter(pairs.iter().map(|pair| pair[at])));
+                let test = |pairs: &[[u32; 2]]| {
+                    let [own, other] = apart(pairs).map(UInt32Array::from);
+                    let rows = sides(
+                        table.side,
+                        Rows::At(&table.columns, &other),
+                        Rows::At(self.batch.columns(), &own),
+                    );
+                    Ok(output.test(rows, pairs.len())?.unwrap_or_else(|| BooleanBuffer::new_set(pairs.len())))
+                };
+                apart(&search.step(index, self.pairs_max, test)?)
+            }
             Groups::Identity => self.single_pairs(|id| id),
             Groups::Unique(rows) => self.single_pairs(|id| rows[id as usize]),
             Groups::Many { ranges, rows } if let Some(index) = &mut table.points => {
@@ -176,7 +200,10 @@ impl Probe {
             output.emit(paired(&self.batch, table, [&own, &other]), own.len(), out)?;
         }
         self.searching.retain(|(row, rest)| !rest.is_empty() && !self.matched[*row as usize]);
-        Ok(self.next.0 < self.found.rows.len() || !self.searching.is_empty() || !self.candidates.is_empty())
+        Ok(self.best.as_ref().is_some_and(|search| !search.is_done())
+            || self.next.0 < self.found.rows.len()
+            || !self.searching.is_empty()
+            || !self.candidates.is_empty())
     }
 
     /// Emits the rows that come out by themselves, once they have met all of the build side.
@@ -412,6 +439,7 @@ mod tests {
             build: 1,
             reads_build_first: false,
             null_tested: None,
+            best: None,
         };
         let output = Output::new(&OperatorContext::new(task, "join", "join"), spec, None);
         let texts = |rows: usize, width: usize| {

@@ -2,32 +2,27 @@
 
 use std::sync::Arc;
 
-use arrow_array::cast::AsArray;
-use arrow_array::types::{BinaryViewType, ByteViewType, StringViewType};
-use arrow_array::{Array, ArrayRef, GenericByteViewArray, NullArray, new_empty_array};
-use arrow_buffer::{Buffer, NullBufferBuilder};
+use arrow_array::{Array, ArrayRef, NullArray, new_empty_array};
 use arrow_schema::DataType;
 
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
 
 use super::index::{Dense, Hashed, Index};
-use super::ordered::Ordered;
+use super::ordered::{GROUP_ROWS_MIN, Ordered};
 use super::output::Output;
 use super::points::PointIndex;
 use super::store::{Pieces, ROWS_MAX};
 use crate::batch::keys::ABSENT;
+use crate::batch::merged::merged;
 use crate::batch::spill::used_by;
-use crate::row::arrow_error;
+use crate::join::best::BestIndex;
 
 /// More rows are joined in parts. This bounds the longest step, and keeps the offsets of lists within 32 bits.
 const TABLE_ROWS_MAX: usize = 1 << 25;
 const TABLE_BYTES_MAX: usize = 8 << 30;
 /// The most that an index takes for a row, besides its key.
 const INDEX_BYTES: usize = 40;
-const BUFFER_BYTES_MAX: usize = if cfg!(test) { 100 } else { 1 << 30 };
-/// A view holds up to this many bytes itself.
-const INLINE_BYTES: u32 = 12;
 
 /// The peak memory for building a table. The rows exist twice while their columns are merged.
 pub fn bytes_to_build(rows: usize, bytes: usize) -> usize {
@@ -97,6 +92,8 @@ pub struct Table {
     pub ordered: Option<Ordered>,
     /// The same for its branches.
     pub points: Option<PointIndex>,
+    /// Takes the place of both, if only the best partners of a row are read.
+    pub best: Option<BestIndex>,
     /// Whether each row has had a partner, if rows of this side are emitted by themselves.
     pub matched: Vec<bool>,
     /// How many of the first rows are known to have had one.
@@ -124,6 +121,15 @@ impl Table {
         (self.ordered, self.points) = (None, None);
         let Groups::Many { ranges, rows } = &mut self.groups else { return };
         let operands = || output.operands(self.side, (&self.columns, self.rows), self.side);
+        if let Some(best) = output.best().filter(|best| best.side == self.side)
+            && ranges.iter().any(|[start, end]| end - start >= GROUP_ROWS_MIN.max(2 * best.limit as u32))
+            && let Ok(table) = ChangeBatch::new(self.rows, self.columns.clone())
+        {
+            let groups =
+                ranges.iter().map(|[start, end]| rows[*start as usize..*end as usize].iter().copied());
+            self.best = Some(BestIndex::new(best, (&table, &operands()), groups));
+            return;
+        }
         self.ordered = Ordered::new(ranges, rows, operands);
         self.points = output.branches().and_then(|condition| {
             let table = ChangeBatch::new(self.rows, self.columns.clone()).ok()?;
@@ -157,6 +163,7 @@ impl Table {
             + self.ids.as_ref().map_or(0, |ids| size_of_val(&ids[..]))
             + self.ordered.as_ref().map_or(0, Ordered::bytes)
             + self.points.as_ref().map_or(0, PointIndex::bytes)
+            + self.best.as_ref().map_or(0, BestIndex::bytes)
     }
 }
 
@@ -171,55 +178,6 @@ pub struct Builder {
     /// The key of each row so far.
     ids: Vec<u32>,
     spare_bytes: usize,
-}
-
-fn merged(pieces: Vec<ArrayRef>) -> Result<ArrayRef> {
-    match pieces[0].data_type() {
-        _ if pieces.len() == 1 => Ok(pieces[0].clone()),
-        DataType::Utf8View => Ok(merged_views::<StringViewType>(pieces)),
-        DataType::BinaryView => Ok(merged_views::<BinaryViewType>(pieces)),
-        _ => arrow_select::concat::concat(&Vec::from_iter(pieces.iter().map(|piece| &**piece)))
-            .map_err(arrow_error),
-    }
-}
-
-/// Merges the buffers too, since each batch that is gathered from a column lists them all.
-fn merged_views<T: ByteViewType>(pieces: Vec<ArrayRef>) -> ArrayRef {
-    let rows = pieces.iter().map(|piece| piece.len()).sum();
-    let buffers_of_all = pieces.iter().flat_map(|piece| piece.as_byte_view::<T>().data_buffers().iter());
-    let mut bytes_left: usize = buffers_of_all.map(Buffer::len).sum();
-    let (mut views, mut nulls) = (Vec::with_capacity(rows), NullBufferBuilder::new(rows));
-    let (mut buffers, mut last) = (Vec::new(), Vec::with_capacity(bytes_left.min(BUFFER_BYTES_MAX)));
-    for piece in pieces {
-        let piece = piece.as_byte_view::<T>();
-        let append = |buffer: &Buffer| {
-            if last.len() + buffer.len() > BUFFER_BYTES_MAX {
-                last.shrink_to_fit();
-                buffers.push(Buffer::from_vec(std::mem::replace(
-                    &mut last,
-                    Vec::with_capacity(bytes_left.min(BUFFER_BYTES_MAX)),
-                )));
-            }
-            let place = (buffers.len() as u128) << 64 | (last.len() as u128) << 96;
-            last.extend_from_slice(buffer);
-            bytes_left -= buffer.len();
-            place
-        };
-        let places: Vec<u128> = piece.data_buffers().iter().map(append).collect();
-        // A long view is its length, its prefix, the number of its buffer and its offset there.
-        views.extend(piece.views().iter().map(|view| match places.get((view >> 64) as u32 as usize) {
-            _ if *view as u32 <= INLINE_BYTES => *view,
-            Some(place) => (view & !(u128::from(u32::MAX) << 64)) + place,
-            None => 0,
-        }));
-        match piece.nulls() {
-            Some(own) => nulls.append_buffer(own),
-            None => nulls.append_n_non_nulls(piece.len()),
-        }
-    }
-    buffers.push(Buffer::from_vec(last));
-    // SAFETY: each view is empty, inline and unchanged, or points to a copy of its bytes.
-    Arc::new(unsafe { GenericByteViewArray::<T>::new_unchecked(views.into(), buffers, nulls.finish()) })
 }
 
 impl Builder {
@@ -292,6 +250,7 @@ impl Builder {
             groups: Groups::Identity,
             ordered: None,
             points: None,
+            best: None,
             matched,
             matched_before: 0,
             has_pairs,
@@ -301,24 +260,5 @@ impl Builder {
         let may_skip_pairs =
             side == 0 && output.spec.null_tested.is_some() && matches!(table.groups, Groups::Many { .. });
         Table { ids: may_skip_pairs.then(|| ids.to_vec()), ..table }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use arrow_array::StringViewArray;
-
-    use super::*;
-
-    #[test]
-    fn merged_strings_are_valid_and_unchanged() {
-        let text =
-            |row: usize| (!row.is_multiple_of(11)).then(|| format!("{row:é>width$}", width = row % 23));
-        let piece = |part: usize| {
-            Arc::new(StringViewArray::from_iter((part * part..(part + 1) * (part + 1)).map(text)))
-        };
-        let all = merged((0..12).map(|part| piece(part) as ArrayRef).collect()).unwrap();
-        all.to_data().validate_full().unwrap();
-        assert_eq!(all.as_string_view(), &StringViewArray::from_iter((0..144).map(text)));
     }
 }

@@ -20,7 +20,8 @@ use flott_types::Type;
 use super::store::ROWS_MAX;
 use super::{HashJoin, JoinKind};
 use crate::join::Condition;
-use crate::testing::Rig;
+use crate::join::tests::best::{Earlier, random_rows};
+use crate::testing::{Rig, Table};
 
 const KINDS: [JoinKind; 7] = [
     JoinKind::Inner,
@@ -88,10 +89,19 @@ impl<Op: ColumnarOperator> ColumnarOperator for Tagged<Op> {
 fn spec(kind: JoinKind, null_safe: Vec<bool>, build: usize) -> HashJoin {
     let (types, output) =
         ([0, 1].map(|_| vec![Type::BigInt; 3]), if kind.has_pairs() { vec![2, 0, 5, 4] } else { vec![2, 1] });
-    HashJoin { kind, null_safe, types, output, build, reads_build_first: false, null_tested: None }
+    HashJoin {
+        kind,
+        null_safe,
+        types,
+        output,
+        build,
+        reads_build_first: false,
+        null_tested: None,
+        best: None,
+    }
 }
 
-fn rig(spec: &HashJoin, condition: Option<Arc<Differs>>, settings: Settings) -> Rig {
+fn rig(spec: &HashJoin, condition: Option<Arc<dyn Condition>>, settings: Settings) -> Rig {
     let spec = spec.clone();
     Rig::new(move |_| {
         let ctx = OperatorContext::new(
@@ -99,7 +109,7 @@ fn rig(spec: &HashJoin, condition: Option<Arc<Differs>>, settings: Settings) -> 
             "join",
             "join",
         );
-        Tagged(spec.operator(&ctx, condition.clone().map(|one| one as _), Vec::new()), ctx)
+        Tagged(spec.operator(&ctx, condition.clone(), Vec::new()), ctx)
     })
 }
 
@@ -201,7 +211,7 @@ fn random_joins_give_the_rows_of_nested_loops() {
         let operator_memory_bytes = random.pick(&[0, 6000, 20_000, 1 << 20]);
         let mut rig = rig(
             &spec,
-            has_condition.then(Arc::default),
+            has_condition.then(|| Arc::new(Differs::default()) as _),
             Settings { operator_memory_bytes, ..Settings::default() },
         );
         let (mut unread, lefts) = (sides.each_ref().map(|rows| Some(&rows[..])), random.pick(&[0, 1, 2]));
@@ -274,4 +284,55 @@ fn the_sides_are_swapped_if_the_estimate_was_wrong() {
     }
     // Pairs come in the order of the probe side.
     assert_eq!(rig.drain().unwrap()[..3], ["+I 0 1 0 null", "+I 1 1 0 null", "+I 0 1 1 null"]);
+}
+
+/// Joins rows whose negative keys are NULL, and returns the pairs.
+fn best_pairs(
+    on: &Arc<Earlier>,
+    kind: JoinKind,
+    sides: &[Vec<[i64; 3]>; 2],
+    (build, bytes): (usize, usize),
+) -> Table {
+    let spec =
+        HashJoin { output: (0..6).collect(), best: Some(on.best.clone()), ..spec(kind, vec![false], build) };
+    let mut rig =
+        rig(&spec, Some(on.clone()), Settings { operator_memory_bytes: bytes, ..Settings::default() });
+    for side in [build, 1 - build] {
+        let rows =
+            Vec::from_iter(sides[side].iter().map(|row| row.map(|value| (value >= 0).then_some(value))));
+        rows.chunks(100).chain([&[][..]]).for_each(|rows| push(&mut rig, side, rows));
+    }
+    let mut table = Table::default();
+    table.apply(&rows_of(rig));
+    table
+}
+
+#[test]
+fn each_row_gets_its_best_partners() {
+    for seed in 0..120 {
+        let (random, on, is_outer) =
+            (&mut crate::testing::Random(seed), Earlier::random(!seed), seed % 2 == 0);
+        let kind = if is_outer { [JoinKind::Right, JoinKind::Left][on.best.side] } else { JoinKind::Inner };
+        let sides = [(); 2].map(|()| {
+            let count = [10, 150][random.below(2)];
+            random_rows(random, count)
+        });
+        on.check(
+            &sides,
+            is_outer,
+            &best_pairs(&on, kind, &sides, (random.below(2), [0, 6000, 1 << 20][random.below(3)])),
+        );
+    }
+}
+
+#[test]
+fn a_row_of_a_hot_key_meets_few_partners() {
+    let rows = |count: i64| Vec::from_iter((0..count).map(|at| [1, at * 2000 / count, at * 7919 % 1999]));
+    for order in [(1, true), (1, false), (2, true), (2, false)] {
+        // The smaller side is no table, although the plan expects that.
+        let on = Earlier::new(1, 2, &[order], 2);
+        best_pairs(&on, JoinKind::Left, &[rows(250), rows(2000)], (0, 1 << 20));
+        let tested = on.tested.load(Ordering::Relaxed);
+        assert!(tested < 20 * 250, "{order:?} {tested}");
+    }
 }

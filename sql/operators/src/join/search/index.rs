@@ -21,6 +21,8 @@ pub const SMALL_LOG_BYTES: usize = if cfg!(test) { 16 } else { 1024 };
 const PAIRS_PER_BYTE: usize = 8;
 /// So many changes tell how many pairs the others would test.
 const SAMPLED_CHANGES: usize = 16;
+/// Changes share their blocks if each row there is a candidate of so many.
+const SHARING_MIN: usize = if cfg!(test) { 2 } else { 16 };
 /// A step finds about so many pairs of a change and a target.
 const VISITS_MAX: usize = if cfg!(test) { 8 } else { 1 << 18 };
 /// A row that needs one match gets so many partners first, and so many times more in each further step.
@@ -103,6 +105,30 @@ impl Index {
         Ok(self.text_pairs >= PAIRS_PER_BYTE * self.text_bytes)
     }
 
+    /// The blocks with the candidates of all changes, if most of those are common to many.
+    pub fn shared_blocks(
+        &self,
+        list: Place,
+        changes: &[Change],
+        limits: &RowLimits,
+    ) -> Result<Option<Vec<Place>>> {
+        let (own, mut found, mut pairs) = (|change: &Change| limits.all[change.row()], Vec::new(), 0);
+        if changes.len() < 2 * SHARING_MIN {
+            return Ok(None);
+        }
+        for part in changes.chunks(changes.len().div_ceil(SAMPLED_CHANGES)) {
+            _ = self.bounds.find(own(&part[part.len() / 2]), &mut found, self.rows)?;
+            pairs += part.len() * std::mem::take(&mut found).len();
+        }
+        let widest =
+            changes.iter().filter_map(own).reduce(|all, one| [all[0].max(one[0]), all[1].min(one[1])]);
+        if self.bounds.find(widest, &mut found, pairs / SHARING_MIN)?.is_break() {
+            return Ok(None);
+        }
+        let blocks = BTreeSet::from_iter(found.iter().map(|[block, _]| *block));
+        Ok(Some(blocks.into_iter().map(|block| self.place(list, block)).collect()))
+    }
+
     pub fn place(&self, list: Place, block: u32) -> Place {
         match list {
             Place::Page(cursor) => Place::Page(cursor.at(block)),
@@ -117,6 +143,8 @@ impl Index {
 #[derive(Clone, PartialEq)]
 pub enum Wanted {
     All,
+    /// The same, unless the changes can meet the same rows, among which a [`Pruning`](crate::join::best::Pruning) picks.
+    Best,
     /// So many for each row of the changes.
     Few(usize),
     /// So many for each stored row. Its entry is then taken from the index, so that later changes do not find it.
@@ -138,6 +166,8 @@ pub struct Visits {
     /// Each change has the hash of the rows that it meets, and those ascend. Without hashes, it meets the whole block.
     pub blocks: Vec<(Place, Vec<Change>, Vec<u32>)>,
     pub next: Vec<(Wanted, Vec<Change>)>,
+    /// Blocks that all changes meet, in place of all other visits.
+    pub shared: Vec<Place>,
 }
 
 /// What the rows of a batch search for.
@@ -278,5 +308,5 @@ pub fn find(
         (index.place(list, block), numbers.iter().map(|at| changes[*at as usize]).collect(), hashes)
     };
     let blocks = pairs.chunk_by(|one, next| one.0[0] == next.0[0]).map(visit).collect();
-    Ok(Visits { blocks, next })
+    Ok(Visits { blocks, next, shared: Vec::new() })
 }

@@ -1,0 +1,91 @@
+//! Finds the best pairs between a batch of a stream and decoded rows of the other side.
+
+use std::rc::Rc;
+
+use arrow_buffer::BooleanBuffer;
+
+use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::Result;
+
+use super::index::BestIndex;
+use super::search::{BestSearch, Seeker};
+use super::spec::Best;
+use crate::batch::join::ordered::limits_of;
+use crate::join::changes::Run;
+use crate::join::pairs::{Condition, Stored};
+use crate::row::BATCH_ROWS;
+
+/// With fewer rows on either side, testing all pairs costs less than an index.
+const ROWS_MIN: usize = if cfg!(test) { 2 } else { 24 };
+
+pub struct Pruning {
+    index: Rc<BestIndex>,
+    search: BestSearch,
+    /// Whether the index has the rows of the batch, so that stored rows search it.
+    indexes_batch: bool,
+}
+
+impl Pruning {
+    /// For rows of a batch that search an index of stored rows.
+    pub(super) fn new(index: Rc<BestIndex>, seekers: impl IntoIterator<Item = Seeker>) -> Self {
+        Pruning { search: BestSearch::new(&index, seekers), index, indexes_batch: false }
+    }
+
+    /// Takes over the candidates that many runs have in common.
+    pub fn of(
+        (best, condition): (&Best, &dyn Condition),
+        (side, batch): (usize, &ChangeBatch),
+        stored: &Stored,
+        runs: &mut [Run],
+    ) -> Result<Option<Self>> {
+        let Some(count) = stored.columns.first().map(|column| column.len()) else { return Ok(None) };
+        let mut long = Vec::from_iter(runs.iter_mut().filter(|run| run.candidates.len() >= ROWS_MIN));
+        long.sort_by_key(|run| (run.candidates.start, run.candidates.end));
+        // The rows of the batch, and the stored ones that they all meet.
+        let mut groups = Vec::new();
+        for same in long
+            .chunk_by_mut(|one, next| one.candidates == next.candidates)
+            .filter(|same| same.len() >= ROWS_MIN)
+        {
+            groups.push([
+                same.iter().map(|run| run.change.new).collect(),
+                Vec::from_iter(same[0].candidates.clone()),
+            ]);
+            same.iter_mut().for_each(|run| run.candidates = 0..0);
+        }
+        if groups.is_empty() {
+            return Ok(None);
+        }
+        let (stored, indexes_batch) = (ChangeBatch::new(count, stored.columns.clone())?, side == best.side);
+        let (own, [seeking, partners]) =
+            if indexes_batch { (1, [&stored, batch]) } else { (0, [batch, &stored]) };
+        let operands = condition.operands_for(best.side, best.side, partners);
+        let index = BestIndex::new(
+            best,
+            (partners, &operands),
+            groups.iter().map(|both| both[1 - own].iter().copied()),
+        );
+        let limits = limits_of(&condition.operands_for(best.side, 1 - best.side, seeking), seeking.len());
+        let rows =
+            groups.iter().zip(0..).flat_map(|(both, group)| both[own].iter().map(move |row| (*row, group)));
+        let seekers =
+            rows.filter_map(|(row, group)| Some(Seeker { row, group, limits: limits[row as usize]? }));
+        Ok(Some(Pruning { indexes_batch, ..Pruning::new(Rc::new(index), seekers) }))
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.search.is_done()
+    }
+
+    /// The next pairs, each a row of the batch and a stored one. `test` gets such pairs too.
+    pub fn step(
+        &mut self,
+        mut test: impl FnMut(&[[u32; 2]]) -> Result<BooleanBuffer>,
+    ) -> Result<Vec<[u32; 2]>> {
+        if !self.indexes_batch {
+            return self.search.step(&self.index, BATCH_ROWS, test);
+        }
+        let turned = |pairs: &[[u32; 2]]| Vec::from_iter(pairs.iter().map(|&[stored, own]| [own, stored]));
+        Ok(turned(&self.search.step(&self.index, BATCH_ROWS, |pairs| test(&turned(pairs)))?))
+    }
+}

@@ -1,0 +1,154 @@
+//! Joins whose reader needs only the best partners of each row.
+
+use super::*;
+use crate::join::Best;
+use crate::row::SortKey;
+
+/// The partner has a smaller number, perhaps a larger value, and passes a test that no index knows. It counts the pairs.
+#[derive(Debug)]
+pub struct Earlier {
+    pub best: Best,
+    /// How many of the two inequalities it has.
+    inequalities: usize,
+    pub tested: AtomicUsize,
+}
+
+impl Earlier {
+    /// Each order is a column, and whether it descends.
+    pub fn new(side: usize, inequalities: usize, orders: &[(usize, bool)], limit: usize) -> Arc<Self> {
+        let order =
+            |&(column, descending): &(usize, bool)| vec![SortKey { column, descending, nulls_first: false }];
+        let best = Best { side, orders: orders.iter().map(order).collect(), limit, orders_zeros: false };
+        Arc::new(Earlier { best, inequalities, tested: 0.into() })
+    }
+
+    pub fn random(seed: u64) -> Arc<Self> {
+        let random = &mut Random(seed);
+        let orders =
+            Vec::from_iter((0..=random.below(4) / 3).map(|_| (1 + random.below(2), random.below(2) == 0)));
+        Self::new(random.below(2), random.below(3), &orders, [1, 1, 2, 5][random.below(4)])
+    }
+
+    fn holds(&self, own: &Row, partner: &Row) -> bool {
+        [partner[1] < own[1], partner[2] > own[2]][..self.inequalities].iter().all(|holds| *holds)
+            && (own[1] + partner[2]) % 3 > 0
+    }
+
+    /// Each row of the seeking side is unique. `emitted` has pairs, whose partner may be missing.
+    pub fn check(&self, sides: &[Vec<Row>; 2], is_outer: bool, emitted: &Table) {
+        let Best { side, orders, limit, .. } = &self.best;
+        let mut left_over = emitted.0.clone();
+        for own in &sides[1 - side] {
+            let mut take = |partner: String| {
+                let mut pair = [show(own), partner];
+                pair.rotate_left(1 - side);
+                left_over.remove(&pair.join(" ")).unwrap_or(0)
+            };
+            let all = Vec::from_iter(
+                sides[*side].iter().filter(|row| own[0] >= 0 && row[0] == own[0] && self.holds(own, row)),
+            );
+            assert_eq!(
+                take("null null null".into()),
+                usize::from(is_outer && all.is_empty()),
+                "{own:?} {self:?}"
+            );
+            let copies = Vec::from_iter(all.iter().map(|row| take(show(row))));
+            assert!(copies.iter().all(|copies| *copies <= orders.len()), "{own:?} {self:?}");
+            for key in orders.iter().flatten() {
+                let first = |least_copies: usize| {
+                    let rows = all.iter().zip(&copies).filter(|(_, copies)| **copies >= least_copies);
+                    let mut values = Vec::from_iter(
+                        rows.map(|(row, _)| if key.descending { -row[key.column] } else { row[key.column] }),
+                    );
+                    values.sort();
+                    values.truncate(*limit);
+                    values
+                };
+                assert_eq!(first(1), first(0), "{own:?} {self:?}");
+            }
+        }
+        assert_eq!(left_over, Default::default(), "{self:?}");
+    }
+}
+
+impl Condition for Earlier {
+    fn reads(&self, column: usize) -> bool {
+        !column.is_multiple_of(3)
+    }
+
+    fn test(&self, pairs: &ChangeBatch, _now_ms: i64) -> Result<BooleanBuffer> {
+        self.tested.fetch_add(pairs.len(), Ordering::Relaxed);
+        let [own, partner] = [1 - self.best.side, self.best.side]
+            .map(|side| [1, 2].map(|at| integers(&pairs.columns()[3 * side + at])));
+        Ok((0..pairs.len())
+            .map(|at| self.holds(&[0, own[0][at], own[1][at]], &[0, partner[0][at], partner[1][at]]))
+            .collect())
+    }
+
+    fn has_operands(&self) -> bool {
+        self.inequalities > 0
+    }
+
+    fn operands(&self, _side: usize, rows: &ChangeBatch) -> [Option<ArrayRef>; 2] {
+        let mut operands = [0, 1].map(|at| (at < self.inequalities).then(|| rows.columns()[1 + at].clone()));
+        operands.rotate_left(self.best.side);
+        operands
+    }
+}
+
+fn pruned(on: &Arc<Earlier>, is_outer: bool) -> StreamingJoin {
+    let mut spec = join([0, 1].map(|side| is_outer && side != on.best.side), [false; 2], None);
+    (spec.shape.condition, spec.best) = (Some(on.clone() as _), Some(on.best.clone()));
+    spec
+}
+
+fn inserts(rows: &[Row]) -> Vec<String> {
+    rows.iter().map(|row| format!("+I {}", show(row))).collect()
+}
+
+/// Rows that differ, in the order of their numbers or not.
+pub fn random_rows(random: &mut Random, count: usize) -> Vec<Row> {
+    let (step, values) = ([1, 7919][random.below(2)], [4, 1000][random.below(2)]);
+    (0..count)
+        .map(|at| [skewed_key(random), (at * step % count) as i64, random.below(values) as i64])
+        .collect()
+}
+
+#[test]
+fn each_row_gets_its_best_partners_in_any_order_of_arrival() {
+    for seed in 0..120 {
+        let (random, on, is_outer) = (&mut Random(seed), Earlier::random(!seed), seed % 2 == 0);
+        let ttl = Ttl([0; 2].map(|_| [0, 0, 0, 900][random.below(4)]));
+        let mut driven = Driven::new(pruned(&on, is_outer), BACKENDS[seed as usize % 3], ttl);
+        let (all, lefts) = ([(); 2].map(|()| random_rows(random, 120)), 1 + random.below(7));
+        let (mut live, mut table) = ([Vec::new(), Vec::new()], Table::default());
+        while live != all {
+            let side = usize::from(random.below(8) >= lefts);
+            let rest = &all[side][live[side].len()..];
+            let batch = &rest[..rest.len().min([1, 3, 12, 50][random.below(4)])];
+            if !batch.is_empty() {
+                table.apply(&driven.push(side, &inserts(batch)));
+                live[side].extend(batch);
+            }
+            if random.below(30) == 0 {
+                on.check(&live, is_outer, &table);
+                driven.restore();
+            }
+        }
+        on.check(&live, is_outer, &table);
+    }
+}
+
+#[test]
+fn a_row_of_a_hot_key_meets_few_partners() {
+    let rows = Vec::from_iter((0..1500).map(|at| [1, at, at * 7919 % 1499]));
+    for (order, first) in [((1, true), 0), ((1, true), 1), ((2, true), 0), ((2, false), 1)] {
+        let on = Earlier::new(1, 2, &[order], 1);
+        let mut driven = Driven::new(pruned(&on, true), BACKENDS[0], Ttl::default());
+        rows.chunks(100).for_each(|rows| {
+            [first, 1 - first].into_iter().for_each(|side| drop(driven.push(side, &inserts(rows))))
+        });
+        let tested = on.tested.load(Ordering::Relaxed);
+        assert!(tested < 30 * rows.len(), "{order:?} {first} {tested}");
+    }
+}
