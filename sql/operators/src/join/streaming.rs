@@ -29,6 +29,7 @@ use super::side::{Found, Place, Side};
 use super::spec::StreamingJoin;
 use crate::amend::{Matched, match_retractions};
 use crate::lists::Lists;
+use crate::rounds::Rounds;
 use crate::row::{BATCH_ROWS, Encoded, Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
@@ -79,6 +80,8 @@ struct Joining {
     partners: [Partners; 2],
     searches: [Option<Search>; 2],
     kept: Option<Kept>,
+    /// Holds new partners while each batch of them meets many rows.
+    rounds: Rounds,
     interval: Option<Interval>,
     null_test: Option<NullTest>,
     /// Snapshots of regular joins have these tables too, though empty.
@@ -129,6 +132,7 @@ impl Spec for StreamingJoin {
             searches: [0, 1].map(|at| spec.search(ctx, at)),
             kept: (spec.pruning().filter(|(best, _)| ttl.of(best.side).is_none()))
                 .map(|(best, condition)| Kept::new(ctx, (best, condition), spec.partners(best.side))),
+            rounds: Rounds::default(),
             spec,
             null_test,
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
@@ -155,6 +159,10 @@ fn own_and_other(sides: &mut [Side; 2], side: usize) -> (&mut Side, &mut Side) {
 }
 
 impl Joining {
+    fn is_due(&self) -> bool {
+        self.next_deadline_ms() <= self.ctx.task.now_ms()
+    }
+
     fn due_side(&self) -> Option<usize> {
         self.deferred.iter().position(|deferred| deferred.due_ms() <= self.ctx.task.now_ms())
     }
@@ -487,7 +495,7 @@ impl Stateful for Joining {
             let decoded = &mut self.partners[input].decoded;
             batch = extremes::update(&mut side.lists, decoded, (&batch, &slots), (shape, extremes))?;
         }
-        (self.waiting, self.has_waited) = (Some((input, batch)), false);
+        (self.waiting, self.has_waited) = (self.unless_held(input, batch).map(|batch| (input, batch)), false);
         self.resume(out).map(drop)
     }
 
@@ -499,8 +507,9 @@ impl Stateful for Joining {
                     let batch = self.deferred[side].take(&self.spec.shape.types[side])?;
                     (self.waiting, self.has_waited) = (Some((side, batch)), true);
                 }
+                self.begin_round()?;
                 let Some((side, batch)) = self.waiting.take().filter(|(_, batch)| !batch.is_empty()) else {
-                    return Ok(self.due_side().is_some());
+                    return Ok(self.is_due());
                 };
                 let rows = batch.len().min(self.part_rows[side]);
                 let rows = rows + usize::from(starts_update(&batch, rows - 1));
@@ -519,18 +528,23 @@ impl Stateful for Joining {
         for (search, side) in self.searches.iter_mut().zip(&mut self.sides) {
             search.iter_mut().for_each(|search| search.note_writes(side));
         }
-        Ok(self.waiting.is_some() || self.due_side().is_some())
+        Ok(self.is_due())
     }
 
     fn release(&mut self) -> Result<bool> {
         let [left, right] = self.deferred.each_mut().map(Deferred::release);
-        Ok(left || right || self.current.is_some() || self.waiting.is_some())
+        Ok(self.rounds.hasten() || left || right || self.current.is_some() || self.waiting.is_some())
     }
 
     fn next_deadline_ms(&self) -> i64 {
         match self.current.is_some() || self.waiting.is_some() {
             true => i64::MIN,
-            false => self.deferred[0].due_ms().min(self.deferred[1].due_ms()),
+            false => self
+                .deferred
+                .iter()
+                .map(Deferred::due_ms)
+                .chain(self.rounds.due_ms())
+                .fold(i64::MAX, i64::min),
         }
     }
 

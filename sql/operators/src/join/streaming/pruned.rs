@@ -9,13 +9,46 @@ use crate::join::changes::Run;
 use crate::join::meeting::Meeting;
 use crate::join::pairs::Stored;
 use crate::join::side::Found;
+use crate::row::BATCH_ROWS;
 
 impl Joining {
+    fn has_partners(&self, side: usize) -> bool {
+        self.spec.pruning().is_some_and(|(best, _)| best.side == side)
+    }
+
+    /// Backpressure shrinks batches, and a row that is alone in its batch is the best of every stored row that it meets.
+    pub(super) fn unless_held(&mut self, side: usize, batch: ChangeBatch) -> Option<ChangeBatch> {
+        if !self.has_partners(side) {
+            return Some(batch);
+        }
+        if self.rounds.hold(batch, &self.ctx) {
+            self.rounds.hasten();
+        }
+        None
+    }
+
+    /// Makes the held partners the next input, if they are due.
+    pub(super) fn begin_round(&mut self) -> Result<()> {
+        let now_ms = self.ctx.task.now_ms();
+        let is_due = self.waiting.is_none() && self.rounds.due_ms().is_some_and(|due_ms| due_ms <= now_ms);
+        if let Some(best) = self.spec.best.as_ref().filter(|_| is_due) {
+            let mut held = self.rounds.begin(now_ms);
+            let batch = if held.len() > 1 { Some(ChangeBatch::concat(&held)?) } else { held.pop() };
+            self.waiting = batch.map(|batch| (best.side, batch));
+        }
+        Ok(())
+    }
+
     /// Gives a meeting its next runs.
-    pub(super) fn start(&self, meeting: &mut Meeting, stored: &Stored, mut runs: Vec<Run>) -> Result<()> {
+    pub(super) fn start(&mut self, meeting: &mut Meeting, stored: &Stored, mut runs: Vec<Run>) -> Result<()> {
         if let Some((best, condition)) = self.spec.pruning() {
             meeting.pruning =
                 Pruning::of((best, &**condition), (meeting.side, &meeting.batch), stored, &mut runs)?;
+        }
+        if self.has_partners(meeting.side) {
+            // A round waits for half as many rows, and more than a batch would be joined in parts.
+            let met = stored.columns.first().map_or(0, |column| column.len());
+            self.rounds.evaluated = (self.rounds.evaluated + met).min(2 * BATCH_ROWS);
         }
         meeting.start(runs);
         Ok(())
@@ -27,7 +60,7 @@ impl Joining {
         (side, slots): (usize, &[u32]),
         probed: &mut Vec<(u32, Found)>,
     ) -> Result<Vec<(u32, u32)>> {
-        let seeks = self.spec.best.as_ref().is_some_and(|best| best.side != side);
+        let seeks = !self.has_partners(side);
         let Some(kept) = self.kept.as_mut().filter(|_| seeks) else { return Ok(Vec::new()) };
         let (own, other) = own_and_other(&mut self.sides, side);
         let mut counts = vec![0; own.keys().slots().len()];
@@ -43,8 +76,12 @@ impl Joining {
 
     /// Call it before a batch is stored.
     pub(super) fn keep(&mut self, (side, batch): (usize, &ChangeBatch), slots: &[u32]) -> Result<()> {
+        let has_partners = self.has_partners(side);
+        if has_partners {
+            self.rounds.end(self.ctx.task.now_ms());
+        }
         let Some(kept) = &mut self.kept else { return Ok(()) };
-        if self.spec.best.as_ref().is_some_and(|best| best.side == side) {
+        if has_partners {
             let keys = self.sides[side].keys();
             let numbers = Vec::from_iter(keys.slots().map(|slot| kept.number(keys.get(slot).1)));
             let (rows, numbers): (Vec<u32>, Vec<u32>) =

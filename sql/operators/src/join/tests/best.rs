@@ -140,6 +140,19 @@ fn each_row_gets_its_best_partners_in_any_order_of_arrival() {
 }
 
 #[test]
+fn late_partners_of_many_rows_wait_for_each_other() {
+    let on = Earlier::new(1, 1, &[(1, true)], 1);
+    let mut driven = Driven::new(pruned(&on, false), BACKENDS[0], Ttl::default());
+    let sides = [1000..2200, 0..40].map(|numbers| Vec::from_iter(numbers.map(|at| [1, at, at])));
+    let (mut table, mut emitted) = (Table::default(), driven.push(0, &inserts(&sides[0])));
+    sides[1].chunks(1).for_each(|row| emitted.extend(driven.push(1, &inserts(row))));
+    emitted.extend(driven.signal(Signal::Watermark(MAX_WATERMARK)));
+    table.apply(&emitted);
+    on.check(&sides, false, &table);
+    assert!(emitted.len() < 5 * sides[0].len(), "{}", emitted.len());
+}
+
+#[test]
 fn a_row_of_a_hot_key_meets_few_partners() {
     let rows = Vec::from_iter((0..1500).map(|at| [1, at, at * 7919 % 1499]));
     for (order, first) in [((1, true), 0), ((1, true), 1), ((2, true), 0), ((2, false), 1)] {
