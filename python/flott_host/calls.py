@@ -241,6 +241,11 @@ class Instance:
         Row._is_positional = self.has_positional_rows
         return getattr(self, verb)(*body)
 
+    def note_literals(self, positions: list[int]) -> None:
+        """As in PyFlink, a function of pandas gets a literal as one value. It needs a series for the number of its rows."""
+        if self.vectorized and self.vectorized.pd and not self.has_positional_rows and len(positions) < len(self.parameters):
+            self.vectorized.scalars = [at for at in positions if not self.parameters[at].children]
+
     def close(self) -> None:
         if isinstance(self.target, UserDefinedFunction):
             self.target.close()

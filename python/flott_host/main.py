@@ -70,6 +70,9 @@ class Host:
                 return
             self.instances.append(calls.Instance(words[1], result, parameters, self.context, self.done))
             self.send(["ok", str(len(self.instances) - 1)])
+        elif verb == "literals":
+            self.instances[int(words[0])].note_literals([int(word) for word in words[1:]])
+            self.send(["ok"])
         elif verb == "close":
             self.instances[int(words[0])].answer("close")
             sys.stderr.flush()

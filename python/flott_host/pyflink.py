@@ -176,6 +176,9 @@ class DataType(str):
     def bridged_to(self, _conversion: Any) -> DataType:
         return self
 
+    def field_names(self) -> list[str]:
+        return [name for name, _ in import_module("flott.datastream.typeinfo").fields_of(self)]
+
 
 def plain(text: str) -> Any:
     return staticmethod(lambda *_, **__: DataType(text))

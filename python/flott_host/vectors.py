@@ -26,6 +26,8 @@ class Vectorized:
         self.pd = library("pandas") if style == "pandas" else None
         self.function, self.parameters, self.result = function, parameters, result
         self.layout = self.arrow(result)
+        # The positions of the arguments that are passed as one value.
+        self.scalars: list[int] = []
         self.inputs = self.pa.schema([("", self.arrow(ty)) for ty in parameters])
         self.output = self.pa.schema([("", self.layout)])
 
@@ -60,7 +62,7 @@ class Vectorized:
         if ty.kind == "Row":
             return self.pa.RecordBatch.from_arrays(column.flatten(), ty.names).to_pandas()
         series = column.to_pandas()
-        # PyFlink gives the wall clock of the session's zone.
+        # The wall clock of the session's zone.
         return series.dt.tz_localize(None) if ty.kind == "TimestampLtz" else series
 
     def family(self, layout: Any) -> str:
@@ -109,7 +111,10 @@ class Vectorized:
     def __call__(self, body: memoryview) -> memoryview:
         pa = self.pa
         columns = pa.ipc.read_record_batch(pa.py_buffer(body), self.inputs).columns
-        values = self.function(*(map(self.series, columns, self.parameters) if self.pd else columns))
+        arguments = list(map(self.series, columns, self.parameters)) if self.pd else list(columns)
+        for at in self.scalars:
+            arguments[at] = columns[at][0].as_py()
+        values = self.function(*arguments)
         try:
             column = self.column(values, self.result)
         except (TypeError, ValueError, pa.ArrowException) as error:

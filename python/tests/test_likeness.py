@@ -23,6 +23,7 @@ from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS, PagedMap
 from flott.tableapi import ChangelogMode, EnvironmentSettings, Schema, StreamTableEnvironment, TableEnvironment, col, lit
+from flott.tableapi.expressions import FUNCTIONS
 from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf, udf
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
@@ -704,3 +705,41 @@ def test_own_assigners_and_functions_of_windows_are_called(env):
     times = ds.WatermarkStrategy.for_monotonous_timestamps().with_timestamp_assigner(Own())
     windows = env.from_collection([6, 12]).assign_timestamps_and_watermarks(times).key_by(lambda _: 0).window(Shifted(10, 0))
     assert list(windows.apply(Count()).execute_and_collect()) == [(5, 2)]
+
+
+def test_a_map_may_feed_a_side_output_and_that_of_two_streams_may_emit_nothing(env):
+    class Ruled(ds.CoMapFunction):
+        def map1(self, value):
+            return value
+
+        def map2(self, rule):
+            self.rule = rule
+
+    odd, numbers = ds.OutputTag("odd"), env.from_collection([0, 1, 2])
+    split = numbers.map(lambda n: (odd, n) if n % 2 else n)
+    assert collected(
+        ruled=numbers.connect(env.from_collection(["rule"])).map(Ruled()),
+        main=split,
+        side=split.get_side_output(odd),
+        unread=numbers.map(lambda n: (odd, n) if n else None),
+    ) == {"ruled": [0, 1, 2], "main": [0, 2], "side": [1], "unread": [None]}
+
+
+def test_a_function_of_pandas_gets_a_literal_as_one_value(batch):
+    table = batch.from_elements([("ab", 1), ("cd", 2)], ["s", "i"])
+    tagged = udf(lambda s, k: s + f"-{k}", result_type="STRING", func_type="pandas")
+    found = udf(lambda part, s: s.str.contains(part), result_type="BOOLEAN", func_type="pandas")
+    doubled = udf(lambda n: n.mul(2), result_type="INT", func_type="pandas")
+    assert sorted(rows_of(table.select(tagged(col("s"), 2), found("a", col("s")), doubled(4)))) == [("ab-2", True, 8), ("cd-2", False, 8)]
+
+
+def test_rows_of_expressions_and_calls_with_keywords(batch):
+    row, type = FUNCTIONS["row"], DataTypes.ROW([DataTypes.FIELD("n", DataTypes.BIGINT()), DataTypes.FIELD("s", DataTypes.STRING())])
+    rows = [row(2, "abc"), row(lit(1) + 1, "d")]
+    assert batch.from_elements(rows).get_schema().get_field_names() == ["f0", "f1"]
+    table = batch.from_elements(rows, type)
+    assert table.get_schema().get_field_names() == type.field_names() == ["n", "s"]
+    assert sorted(rows_of(table.select(col("s").substring(length=2, begin_index=1)))) == [("ab",), ("d",)]
+    assert rows_of(table.select(col("n").sum0.distinct)) == [(2,)]
+    with pytest.raises(NotImplementedError, match="an interval of anything but"):
+        _ = col("n").days

@@ -22,6 +22,9 @@ class Refusing:
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
+            if isinstance(own := getattr(type(self), name, None), property):
+                # Python has discarded its AttributeError, which says more.
+                return own.fget(self)
             if name.startswith("_j_"):
                 raise Unsupported(f"{type(self).__name__}.{name} is not supported, since there is no JVM behind it")
             if name.startswith("_"):

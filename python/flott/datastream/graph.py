@@ -57,6 +57,7 @@ class Node:
     name: str | None = None
     uid: str | None = None
     tasks: int | None = None
+    has_side_output: bool = False
     # In a test: rows that only move the watermark of this source to their time.
     marker: Edge | None = None
     # In a test: the tags of this node's markers that reach a watermark.

@@ -169,6 +169,7 @@ class DataStream(Settings, Generic[T]):
         return BroadcastStream(self) if descriptors else DataStream(self._env, self._routed("broadcast"))
 
     def get_side_output(self, output_tag: OutputTag) -> DataStream[Any]:
+        self._node.has_side_output = True
         return DataStream(self._env, [Edge(self._node, output_tag.tag_id, type=given(output_tag.type_info))])
 
     def _sink(self, kind: str, work: object) -> DataStreamSink:

@@ -194,7 +194,7 @@ class Translation:
         before = self.places.get(edge.node)
         if others or not before or edge.route != "forward" or isinstance(node.work, AsyncCalls):
             return False
-        return node.tasks in (None, before.stage.tasks) and (before.watermarks is None or node.work.keeps_rows)
+        return node.tasks in (None, before.stage.tasks) and (before.watermarks is None or node.work.keeps_rows and not node.has_side_output)
 
     def add_operator(self, node: Node) -> None:
         link, first = Link(node.code or node.work, makes_watermarks=bool(node.watermarks)), node.inputs[0]

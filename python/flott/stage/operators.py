@@ -86,8 +86,18 @@ class Map(Operator):
     keeps_rows = True
 
     def open(self, ports: Ports) -> Sequence[Emit]:
-        def mapping(function: Callable[[Any], Any], emit: Emit = ports.emit) -> Emit:
-            return lambda value: emit(function(value))
+        # As in PyFlink, only the map of two streams can return None for no row.
+        emit, emits_none = ports.emit, len(self.methods) == 1
+
+        def mapping(function: Callable[[Any], Any]) -> Emit:
+            def apply(value: Any) -> None:
+                result = function(value)
+                if type(result) is tuple and len(result) == 2 and type(result[0]) is OutputTag:
+                    ports.emit_all((result,))
+                elif result is not None or emits_none:
+                    emit(result)
+
+            return apply
 
         return [mapping(ports.method(self.function, name)) for name in self.methods]
 

@@ -20,6 +20,7 @@ from ..program import MODE, JobExecutionResult, Program
 from ..text import TOKENS, identifier, is_ordered, literal, with_clause
 from . import conversions, ordering
 from .bindings import Bindings
+from .expressions import Expression
 from .results import TableResult
 from .schema import CatalogDescriptor, Schema, TableDescriptor
 from .table import StatementSet, Table
@@ -309,6 +310,8 @@ class TableEnvironment(Refusing):
 
     def from_elements(self, elements: Iterable[Any], schema: Any = None, verify_schema: bool = True) -> Table:
         rows = list(elements)
+        if rows and all(isinstance(row, Expression) for row in rows):
+            return self._from_expressions(rows, schema)
         rows = [row if isinstance(row, Row | tuple | dict) else tuple(row) if isinstance(row, list) else (row,) for row in rows]
         if isinstance(schema, str):
             is_row = schema.upper().startswith("ROW")
@@ -324,7 +327,14 @@ class TableEnvironment(Refusing):
     def from_pandas(self, pdf: Any, schema: Any = None, splits_num: int = 1) -> Table:
         stored = self._program.connection.from_frame(pdf.rename(columns=str).reset_index(drop=True))
         self._program.connection._kept[id(stored)] = stored
-        table = Table(self, stored.query)
+        return self._with_schema(Table(self, stored.query), schema)
+
+    def _from_expressions(self, rows: Sequence[Expression], schema: Any) -> Table:
+        table = Table(self, f"SELECT * FROM (VALUES {', '.join(row._sql if row._sql.startswith('ROW(') else f'ROW({row})' for row in rows)})")
+        return self._with_schema(table.alias(*(f"f{at}" for at in range(len(table._names())))), schema)
+
+    def _with_schema(self, table: Table, schema: Any) -> Table:
+        """`schema` is a ROW, or has only names or only types."""
         if isinstance(schema, str):
             schema = fields_of(schema)
         elif schema and hasattr(schema[0], "not_null"):

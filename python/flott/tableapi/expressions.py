@@ -30,7 +30,7 @@ PROPERTIES = """exp log10 log2 ln cosh sinh sin cos tan cot asin acos atan tanh 
     upper_case:UPPER lower_case:LOWER init_cap:INITCAP from_base64 to_base64 ascii chr reverse cardinality element map_keys map_values
     map_entries md5 sha1 sha224 sha256 sha384 sha512"""
 AGGREGATES = "sum min max count avg first_value last_value stddev_pop stddev_samp var_pop var_samp collect array_agg"
-METHODS = """round concat if_null:IFNULL truncate starts_with:STARTSWITH ends_with:ENDSWITH substring substr replace translate lpad rpad
+METHODS = """round concat if_null:IFNULL truncate starts_with:STARTSWITH ends_with:ENDSWITH replace translate lpad rpad
     regexp regexp_count regexp_replace regexp_extract regexp_extract_all regexp_instr regexp_substr decode encode left right instr locate
     url_decode url_encode parse_url printf ltrim rtrim btrim repeat split_index str_to_map elt array_append array_contains array_distinct
     array_position array_prepend array_remove array_reverse array_slice array_sort array_union array_concat array_max array_join array_min
@@ -133,7 +133,7 @@ class Expression(Refusing):
 
     @property
     def distinct(self) -> Expression:
-        return Expression(self._sql.replace("(", "(DISTINCT ", 1))
+        return Expression(re.sub(r"^(COALESCE\()?[^(]*\(", r"\g<0>DISTINCT ", self._sql))
 
     def over(self, alias: Expression) -> Expression:
         return Expression(f"{self._sql} OVER {OF_WINDOW}{alias._sql}{OF_WINDOW}OVER")
@@ -150,6 +150,12 @@ class Expression(Refusing):
     @property
     def flatten(self) -> Expression:
         return Expression(f"{self._sql}.*", self._names, Several(self))
+
+    def substring(self, begin_index: object, length: object = None) -> Expression:
+        return applied("SUBSTRING", self, begin_index, *([] if length is None else [length]))
+
+    def substr(self, begin_index: object, length: object = None) -> Expression:
+        return applied("SUBSTR", self, begin_index, *([] if length is None else [length]))
 
     def like(self, pattern: object, escape: object = None) -> Expression:
         return formed("({} LIKE {})" if escape is None else "({} LIKE {} ESCAPE {})", self, pattern, escape)

@@ -302,8 +302,8 @@ impl<'a> Frame<'a> {
                     columns.push(self.operand(*id, selected)?);
                 }
                 match node.expr.as_user_call() {
-                    Some((function, _)) => self.program.opened.call(
-                        (id, function),
+                    Some((function, operands)) => self.program.opened.call(
+                        (id, function, operands),
                         &columns[1..],
                         selected,
                         self.program.blames_rows,

@@ -73,11 +73,17 @@ impl Clone for Opened {
     }
 }
 
+fn evaluator_for(function: &Function, operands: &[Expr]) -> Result<Box<dyn Evaluator>> {
+    let mut evaluator = function.evaluator()?;
+    let literals = (0..operands.len()).filter(|at| matches!(operands[*at].kind, ExprKind::Literal(_)));
+    evaluator.note_literals(&Vec::from_iter(literals)).map(|()| evaluator)
+}
+
 impl Opened {
     /// Calls a function for the selected rows only. The others become null.
     pub fn call(
         &self,
-        (node, function): (usize, &Function),
+        (node, function, operands): (usize, &Function, &[Expr]),
         columns: &[ArrayRef],
         selected: &BooleanBuffer,
         blames_rows: bool,
@@ -96,7 +102,7 @@ impl Opened {
         let (key, open) =
             ((std::thread::current().id(), node), || self.0.lock().unwrap_or_else(PoisonError::into_inner));
         let known = open().remove(&key);
-        let mut evaluator = known.map_or_else(|| function.evaluator(), Ok)?;
+        let mut evaluator = known.map_or_else(|| evaluator_for(function, operands), Ok)?;
         let result = match evaluator.call(&arguments, rows) {
             Err(error) if blames_rows && error.subject() != Some(NO_ROW) => {
                 Err(error.with_code(ErrorCode::InvalidValue))

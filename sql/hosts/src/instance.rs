@@ -9,7 +9,7 @@ use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 use flott_udf::processor::Processor;
-use flott_udf::{Aggregator, Code, Definition, Evaluator};
+use flott_udf::{Aggregator, Code, Definition, Evaluator, Language};
 
 use crate::hosts::{Hosts, Shared};
 use crate::stage::Stage;
@@ -89,6 +89,16 @@ impl Instance {
 impl Evaluator for Instance {
     fn call(&mut self, arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         self.ask("call", &[(&self.definition.parameters, arguments, rows)], &self.definition.result)
+    }
+
+    fn note_literals(&mut self, positions: &[usize]) -> Result<()> {
+        if positions.is_empty() || self.definition.language != Language::Python {
+            return Ok(());
+        }
+        let positions = Vec::from_iter(positions.iter().map(usize::to_string));
+        let words =
+            Vec::from_iter(["literals", &self.id].into_iter().chain(positions.iter().map(String::as_str)));
+        lock(&self.child).call(request(&words, &[])?).map(drop)
     }
 }
 

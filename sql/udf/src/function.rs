@@ -172,6 +172,10 @@ impl Evaluator for Guarded<Box<dyn Evaluator>> {
             checked(self.inner.call(arguments, rows)?, &self.definition.result, rows)
         })
     }
+
+    fn note_literals(&mut self, positions: &[usize]) -> Result<()> {
+        guarded(&self.definition, || self.inner.note_literals(positions))
+    }
 }
 
 impl Processor for Guarded<Box<dyn Processor>> {

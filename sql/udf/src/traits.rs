@@ -52,6 +52,12 @@ fn no_stage() -> Error {
 pub trait Evaluator: Send {
     /// Each argument has `rows` values, and so has the result.
     fn call(&mut self, arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef>;
+
+    /// Before the first call: the positions of the arguments that are literals.
+    #[doc(hidden)]
+    fn note_literals(&mut self, _positions: &[usize]) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// An aggregate function in one task. Its caller stores the accumulators, as bytes; a new one is empty.
