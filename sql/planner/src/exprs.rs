@@ -258,6 +258,11 @@ pub fn is_exact(ty: &Type) -> bool {
     !matches!(ty, Type::Float | Type::Double) && !ty.is_nested()
 }
 
+/// A date or a timestamp.
+pub fn is_time(ty: &Type) -> bool {
+    matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_))
+}
+
 pub fn has_floats(ty: &Type) -> bool {
     match ty {
         Type::Array(item) => has_floats(item),

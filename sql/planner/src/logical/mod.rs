@@ -31,4 +31,4 @@ pub use partial::narrowed;
 pub use rel::{Field, Rel, Role};
 pub use reuse::ReuseId;
 pub use temporal::Versions;
-pub use unequal::Unequal;
+pub use unequal::{NULL_SAFE, Unequal};

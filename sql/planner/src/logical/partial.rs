@@ -5,7 +5,7 @@ use flott_schema::Result;
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use super::op::Aggregate;
+use super::op::{Aggregate, Order};
 use crate::exprs::{cast_back, predicate};
 
 /// The type in which values sum up without an overflow.
@@ -41,6 +41,19 @@ impl Aggregate {
     /// Whether a repeated row leaves its result as it is.
     pub fn ignores_copies(&self) -> bool {
         self.is_distinct || matches!(self.function, Function::Min | Function::Max)
+    }
+
+    /// If the only call is a `MIN` or `MAX` without a filter, the order whose first value it is.
+    pub fn only_extreme(calls: &[Aggregate]) -> Option<Order> {
+        let [
+            Aggregate {
+                function: function @ (Function::Min | Function::Max), argument, filter: None, ..
+            },
+        ] = calls
+        else {
+            return None;
+        };
+        Some(Order { expr: argument.clone()?, descending: *function == Function::Max, nulls_first: false })
     }
 
     /// The calls for the first step. None of them overflows.

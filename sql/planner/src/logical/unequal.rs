@@ -6,7 +6,7 @@ use flott_types::Type;
 use super::join::of_one_side;
 use crate::exprs::{ExprExt, is_plain_key, predicate};
 
-const NULL_SAFE: &str = "IS NOT DISTINCT FROM";
+pub const NULL_SAFE: &str = "IS NOT DISTINCT FROM";
 
 /// Rows may be grouped and sorted by its operands.
 pub struct Unequal {

@@ -7,7 +7,7 @@ use flott_expr::{Expr, ExprKind};
 use flott_types::Type;
 
 use super::rewrite::Rewrite;
-use crate::exprs::{ExprExt, predicate, widens, without_casts};
+use crate::exprs::{ExprExt, is_time, predicate, widens, without_casts};
 use crate::logical::{Op, Rel, of_one_side};
 
 pub const RULE: Rewrite = Rewrite::Nodes(rewrite);
@@ -27,14 +27,10 @@ fn rewrite(rel: &mut Rel) {
     }
 }
 
-fn is_time(value: &Expr) -> bool {
-    matches!(value.ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_))
-}
-
 /// The two times that a condition equates, also by a constant number of days between two dates.
 fn equated(condition: &Expr) -> Option<[Expr; 2]> {
     let ("=", [one, other]) = condition.as_call()? else { return None };
-    if is_time(one) && one.ty == other.ty {
+    if is_time(&one.ty) && one.ty == other.ty {
         return Some([one.clone(), other.clone()]);
     }
     let (difference, days) =
@@ -54,9 +50,9 @@ fn lenient(value: &Expr) -> Option<Expr> {
     if !value.can_fail() {
         return Some(value.clone());
     }
-    let (name, operands) = value.as_call().filter(|_| is_time(value))?;
+    let (name, operands) = value.as_call().filter(|_| is_time(&value.ty))?;
     let name = match (name, operands) {
-        ("CAST", [time]) if is_time(time) => "TRY_CAST",
+        ("CAST", [time]) if is_time(&time.ty) => "TRY_CAST",
         ("$FLOOR", _) => "$TRY_FLOOR",
         ("+", _) => "$TRY_ADD",
         ("-", _) => "$TRY_SUBTRACT",

@@ -7,7 +7,6 @@
 //! - In a funnel of more steps, each join is such a reader of the join below it.
 
 use flott_expr::Expr;
-use flott_table::aggregate::Function;
 
 use super::decorrelation::first_of_others;
 use super::properties::{is_by_window, join_below, keeps_all, may_multiply, replace_join_below};
@@ -96,16 +95,7 @@ impl Reader {
     /// A `MIN` or `MAX` as the rank of its value. In batch mode, `aggregate_pushdown` spares its pairs.
     fn of_extreme(rel: &Rel, settings: &PlannerSettings) -> Option<Self> {
         let Op::Group { keys, calls } = &rel.op else { return None };
-        let [
-            Aggregate {
-                function: function @ (Function::Min | Function::Max), argument, filter: None, ..
-            },
-        ] = &calls[..]
-        else {
-            return None;
-        };
-        let order =
-            Order { expr: argument.clone()?, descending: *function == Function::Max, nulls_first: false };
+        let order = Aggregate::only_extreme(calls)?;
         (!rel.is_batch && settings.skips_equal_rows()).then(|| Reader {
             order: Some(vec![order]),
             follows_steps: false,

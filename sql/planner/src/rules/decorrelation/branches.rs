@@ -10,7 +10,7 @@ use flott_table::over::Offset;
 
 use super::outer::{Comparison, Lifted, Outer, equal, is_outer_only};
 use crate::exprs::{all_of, disjuncts, is_plain_key, is_safe, predicate};
-use crate::logical::{Rel, ReuseId, has_parameter};
+use crate::logical::{Rel, ReuseId};
 use crate::rules::properties::may_differ;
 
 /// Each stores the outer rows.
@@ -40,8 +40,7 @@ impl Outer<'_> {
 
     /// `None` if pairs cannot be avoided so.
     pub fn branches(&self, part: &Lifted) -> Option<Vec<Branch>> {
-        let is_nested = self.values.iter().any(has_parameter)
-            || [self.rows, &part.rel].iter().any(|rel| rel.has_expr(&has_parameter));
+        let is_nested = self.is_nested(part);
         let is_repeatable =
             self.values.iter().all(Expr::is_deterministic) && part.rel.nodes() <= COPIED_NODES_MAX;
         (self.settings.spares_changing_pairs() && part.rel.updates && is_repeatable && !is_nested)

@@ -6,9 +6,9 @@
 use flott_expr::Expr;
 use flott_types::Type;
 
-use super::outer::{NULL_SAFE, is_outer_only};
+use super::outer::is_outer_only;
 use crate::exprs::{ExprExt, intern, is_safe};
-use crate::logical::{Aggregate, Op, Rel, as_parameter, parameter};
+use crate::logical::{Aggregate, NULL_SAFE, Op, Rel, as_parameter, parameter};
 
 fn reads_any(expr: &Expr, parameters: &[Expr]) -> bool {
     parameters.contains(expr) || expr.children().iter().any(|child| reads_any(child, parameters))

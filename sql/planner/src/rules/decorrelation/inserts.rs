@@ -20,8 +20,7 @@ impl Outer<'_> {
         };
         let Comparison { keys, name, inner, outer, .. } = &comparison;
         let values = Vec::from_iter(keys.iter().map(|key| &key.inner).chain([inner]).cloned());
-        let is_nested = self.values.iter().any(has_parameter)
-            || [self.rows, &part.rel].iter().any(|rel| rel.has_expr(&has_parameter));
+        let is_nested = self.is_nested(part);
         let is_allowed = self.settings.simplifies_conditions()
             && self.settings.state_ttl.is_zero()
             && !(part.rel.is_batch || part.rel.updates || is_nested)

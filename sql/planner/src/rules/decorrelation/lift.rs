@@ -6,10 +6,10 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::located;
 use flott_table::aggregate::{Empty, Function};
 
-use super::outer::{Key, Lifted, NULL_SAFE, Outer, Parameters, computed, equal, shifted};
+use super::outer::{Key, Lifted, Outer, Parameters, computed, equal, shifted};
 use super::running::Probes;
 use crate::exprs::{ExprExt, intern};
-use crate::logical::{Aggregate, Op, Order, Over, Rel, Semi, Unnest, Window, Windowing};
+use crate::logical::{Aggregate, NULL_SAFE, Op, Order, Over, Rel, Semi, Unnest, Window, Windowing};
 
 /// A larger expression with parameters is computed where it stands, since each reader would repeat it.
 const LIFTED_NODES_MAX: usize = 100;

@@ -4,7 +4,6 @@
 //! Beside `b.country <> a.country`, the answer is the nearest row, or else the one before that row's *run* of equal countries.
 
 use flott_expr::Expr;
-use flott_table::aggregate::Function;
 use flott_table::over::{Extent, Offset, Pick, Unit};
 use flott_table::unnest::Collection;
 use flott_types::Type;
@@ -81,18 +80,10 @@ impl Outer<'_> {
         calls: &[Aggregate],
         kind: Probes,
     ) -> Option<Lifted> {
-        let [
-            Aggregate {
-                function: function @ (Function::Min | Function::Max), argument, filter: None, ..
-            },
-        ] = calls
-        else {
-            return None;
-        };
+        let order = Aggregate::only_extreme(calls)?;
         self.without_unequal(part)?;
-        let value = self.local(part, argument.as_ref()?);
-        let (expr, descending) = (Expr::column(0, value.ty.clone()), *function == Function::Max);
-        let order = [Order { expr, descending, nulls_first: false }];
+        let value = self.local(part, &order.expr);
+        let order = [Order { expr: Expr::column(0, value.ty.clone()), ..order }];
         let mut found =
             self.nearest(rel, &Lifted { columns: vec![value], ..part.clone() }, (&order, 1), kind)?;
         found.columns.pop();

@@ -9,14 +9,13 @@ use flott_syntax::Span;
 use flott_table::changelog::Recode;
 use flott_types::Type;
 
-use crate::exprs::{ExprExt, columns, conjuncts, intern, only_overflows, predicate};
-use crate::logical::{Op, Rel, as_parameter, has_parameter, of_one_side};
+use crate::exprs::{ExprExt, columns, conjuncts, intern, is_time, only_overflows, predicate};
+use crate::logical::{NULL_SAFE, Op, Rel, as_parameter, has_parameter, of_one_side};
 use crate::rules::or_factoring::factor;
 use crate::rules::properties::may_differ;
 use crate::settings::{PlannerSettings, Revision};
 
 pub const SATURATING_CAST: &str = "$SATURATING_CAST";
-pub const NULL_SAFE: &str = "IS NOT DISTINCT FROM";
 
 #[derive(Clone, Copy)]
 pub struct Outer<'a> {
@@ -87,7 +86,6 @@ pub fn mirrored(name: &'static str) -> &'static str {
 
 /// A cast of a time fails only some 290,000 years from now, but so may not be computed for all rows. This one compares alike.
 pub fn saturating(value: &Expr) -> Expr {
-    let is_time = |ty: &Type| matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_));
     match (value.as_call(), &value.ty) {
         (Some(("CAST", [time])), Type::Date | Type::Timestamp(..=6) | Type::TimestampLtz(..=6))
             if is_time(&time.ty) && value.can_fail() =>
@@ -179,6 +177,12 @@ fn is_top_of_inserts(rel: &Rel) -> bool {
 }
 
 impl Outer<'_> {
+    /// Whether it or a part reads a query further out.
+    pub fn is_nested(&self, part: &Lifted) -> bool {
+        self.values.iter().any(has_parameter)
+            || [self.rows, &part.rel].iter().any(|rel| rel.has_expr(&has_parameter))
+    }
+
     fn position(&self, expr: &Expr) -> Option<usize> {
         as_parameter(expr).filter(|(scope, _)| *scope == self.scope).map(|(_, at)| at)
     }

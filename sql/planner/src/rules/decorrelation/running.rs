@@ -8,9 +8,9 @@ use flott_table::aggregate::Function;
 use flott_table::over::Extent;
 use flott_types::Type;
 
-use super::outer::{Comparison, Lifted, NULL_SAFE, Outer, SATURATING_CAST, computed, equal, saturating};
+use super::outer::{Comparison, Lifted, Outer, SATURATING_CAST, computed, equal, saturating};
 use crate::exprs::{ExprExt, intern, is_safe, predicate, widens};
-use crate::logical::{Aggregate, Analytic, Op, Order, Over, Rel, Role, narrowed};
+use crate::logical::{Aggregate, Analytic, NULL_SAFE, Op, Order, Over, Rel, Role, narrowed};
 use crate::settings::Revision;
 
 const WIDE: Type = Type::Decimal(38, 0);

@@ -9,9 +9,9 @@ use flott_table::aggregate::Function;
 
 use super::branches::any_of;
 use super::exists::{are_equalities, for_existence};
-use super::outer::{NULL_SAFE, Outer, equal, shifted};
+use super::outer::{Outer, equal, shifted};
 use crate::exprs::{ExprExt, columns, is_plain_key, predicate};
-use crate::logical::{Aggregate, Dependent, Op, Rel, Test};
+use crate::logical::{Aggregate, Dependent, NULL_SAFE, Op, Rel, Test};
 use crate::rules::properties::below_calcs;
 
 /// The join of each input stores the outer rows.

@@ -6,14 +6,10 @@ use flott_expr::{Expr, ExprKind};
 use flott_types::Type;
 
 use super::outer::{Comparison, Lifted, Outer, SATURATING_CAST, equal, saturating};
-use crate::exprs::{ExprExt, disjuncts, predicate};
+use crate::exprs::{ExprExt, disjuncts, is_time, predicate};
 
 /// Numbers may be the addresses in a log, which each lie in one of a few ranges. A search costs less then.
 const PROBES_PER_ROW_MAX: f64 = 2.0;
-
-fn is_time(ty: &Type) -> bool {
-    matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_))
-}
 
 /// If `value` is `from` moved by constants, the same move of `to`. It never reverses the order of two times.
 fn moved(value: &Expr, from: &Expr, to: &Expr) -> Option<Expr> {

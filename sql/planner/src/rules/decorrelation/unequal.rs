@@ -46,9 +46,7 @@ impl Outer<'_> {
 
     /// A part with two rows for each key, which has a partner for the same outer rows. It needs a `<>` and one inequality.
     pub fn two_witnesses(&self, part: &Lifted) -> Option<Lifted> {
-        let is_nested = [self.rows, &part.rel].iter().any(|rel| rel.has_expr(&has_parameter));
-        (self.settings.skips_equal_rows() && !is_nested && !self.values.iter().any(has_parameter))
-            .then_some(())?;
+        (self.settings.skips_equal_rows() && !self.is_nested(part)).then_some(())?;
         let (known, unequal) = self.without_unequal(part)?;
         let Comparison { keys, name, inner, .. } = self.only_comparison(&known.conditions)?;
         let keys = Vec::from_iter(keys.into_iter().map(|key| key.inner));
