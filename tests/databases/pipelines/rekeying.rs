@@ -126,6 +126,17 @@ fn a_row_that_passes_the_filter_now_is_no_new_key() {
 }
 
 #[test]
+fn a_row_that_leaves_the_filter_without_an_event_gets_a_warning() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1)";
+    let Some(pipeline) = shared(tables, "transform:\n  - source-table: public.t\n    filter: n > 0") else {
+        return;
+    };
+    assert!(!pipeline.output().contains("left the filter"));
+    pipeline.source.run("ALTER TABLE t ALTER n TYPE INT USING -n");
+    pipeline.wait_for("left the filter without events");
+}
+
+#[test]
 fn a_key_is_the_same_in_the_spellings_of_both_its_types() {
     let tables = "CREATE TABLE t (id numeric(9), d date, n INT, PRIMARY KEY (id, d)); INSERT INTO t VALUES (10, '2024-01-01', 0)";
     let Some(mut pipeline) = shared(tables, "") else { return };

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use flott_cdc::Event;
 use flott_dataflow::notices;
 
-use super::readers::{Kind, Work};
 use super::state::{KeyDoubt, LinkState};
 use super::supervisor::Session;
 use super::tables::Link;
@@ -109,13 +108,5 @@ impl Session<'_> {
                 link.after <= position;
         }
         is_due.into_iter().filter_map(|(at, is_due)| is_due.then_some(at)).collect()
-    }
-
-    pub(super) fn begin_key_check(&mut self, at: usize) {
-        let links = self.tables.links.iter().filter(|link| link.target == at && self.awaits_key_check(link));
-        let sources = links.map(|link| link.conversion.clone()).collect();
-        let work = Work::new(Kind::KeyCheck, sources, Some(self.progress.clone()), None);
-        self.tables.targets[at].sweep = Some(work.clone());
-        self.readers.begin(work);
     }
 }

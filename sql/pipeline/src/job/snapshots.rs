@@ -72,8 +72,13 @@ impl Session<'_> {
         // A restore must not replay the changes that were skipped, over the rows that are read now.
         self.note_progress()?;
         reads.into_iter().try_for_each(|at| self.begin_snapshot(at))?;
-        sweeps.into_iter().for_each(|at| self.begin_sweep(at));
-        key_checks.into_iter().for_each(|at| self.begin_key_check(at));
+        for at in sweeps {
+            self.begin_sweep(
+                at,
+                if self.tables.targets[at].state.must_sweep { Kind::Sweep } else { Kind::Check },
+            );
+        }
+        key_checks.into_iter().for_each(|at| self.begin_sweep(at, Kind::KeyCheck));
         Ok(())
     }
 
@@ -138,6 +143,17 @@ impl Session<'_> {
                 }
             ));
         }
+        if self.tables.are_shared
+            && link.conversion.has_filter
+            && link.state.phase == (Phase::Waiting { clears: true })
+            && link.state.rows > 0
+        {
+            notices::say(&format!(
+                "the target '{}' is shared, so it keeps any rows of '{}' that have left the filter without events; \
+                 delete those there",
+                link.state.target, link.state.source.name
+            ));
+        }
         match clears {
             true if self.tables.is_stream => self.applier.client()?.clear(&link.conversion.layout)?,
             _ => self.tables.targets[link.target].state.must_sweep |= clears,
@@ -167,15 +183,13 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn begin_sweep(&mut self, at: usize) {
-        let sources = self
-            .tables
-            .links
-            .iter()
-            .filter(|link| link.target == at)
-            .map(|link| link.conversion.clone())
-            .collect();
-        let kind = if self.tables.targets[at].state.must_sweep { Kind::Sweep } else { Kind::Check };
+    /// Compares the keys of a target with those of its sources.
+    fn begin_sweep(&mut self, at: usize, kind: Kind) {
+        let takes_part = |link: &&Link| {
+            link.target == at && (!matches!(kind, Kind::KeyCheck) || self.awaits_key_check(link))
+        };
+        let sources =
+            self.tables.links.iter().filter(takes_part).map(|link| link.conversion.clone()).collect();
         let work = Work::new(kind, sources, self.log.as_ref().map(|_| self.progress.clone()), None);
         self.tables.targets[at].sweep = Some(work.clone());
         self.readers.begin(work);
