@@ -30,7 +30,8 @@ if [ $# -gt 0 ] && [[ " $* " != *" --help "* && " $* " != *" -h "* ]]; then
   fi
   if [ ! -d "$TOOLS" ]; then
     python3 -m pip install --quiet --target "$TOOLS.$$" "${PACKAGES[@]}"
-    mv -T "$TOOLS.$$" "$TOOLS"
+    # Another run may have installed them meanwhile.
+    mv -T "$TOOLS.$$" "$TOOLS" 2>/dev/null || rm -r "$TOOLS.$$"
   fi
 fi
 # The jobs must run in the measured process.
