@@ -54,6 +54,10 @@ LINKED = """SELECT k, (SELECT COUNT(*) FROM t0 b WHERE (b.k = a.k OR b.n = a.n) 
     FROM t0 a"""
 OTHER_BEFORE = "SELECT k, (SELECT n FROM t0 b WHERE b.k = a.k AND b.s <> a.s AND b.ts < a.ts ORDER BY ts DESC LIMIT 1) AS n FROM t0 a"
 OTHER_LARGEST = "SELECT k, (SELECT ts FROM t1 b WHERE b.k = a.k AND b.s <> a.s ORDER BY n DESC, ts LIMIT 1) AS ts FROM t0 a"
+LARGER_BEFORE = "SELECT k, (SELECT ts FROM t0 b WHERE b.k = a.k AND b.ts < a.ts AND b.n > a.n ORDER BY ts DESC LIMIT 1) AS ts FROM t0 a"
+LAST_OTHERS = """SELECT k, l.n FROM t0 a,
+    LATERAL (SELECT n FROM t0 b WHERE b.k = a.k AND b.s <> a.s AND b.ts < a.ts ORDER BY ts DESC LIMIT 3) l"""
+EXTREMES = "SELECT a.ts, MIN(b.n) AS low, MAX(b.n) AS high FROM t0 a JOIN t0 b ON a.k = b.k AND {} GROUP BY a.ts"
 SEEN_BEFORE = "SELECT k FROM t0 a WHERE EXISTS (SELECT * FROM t0 b WHERE (b.k = a.k OR b.s = a.s) AND b.ts < a.ts)"
 OPEN = """SELECT a.ts, COUNT(*) AS c FROM t0 a JOIN (SELECT ts, CASE WHEN k <> 2 THEN ts + INTERVAL '1' HOUR END AS closed FROM t1) b
     ON b.ts <= a.ts AND (b.closed > a.ts OR b.closed IS NULL) GROUP BY a.ts"""
@@ -301,6 +305,12 @@ QUERIES = [
         "batch",
         "SELECT a.ts, COUNT(*) AS c FROM t0 a JOIN t1 b ON a.k = b.k OR a.s = b.s GROUP BY a.ts",
     ),
+    ("best: the last earlier row with a larger value", "hot", LARGER_BEFORE),
+    ("best: that row in batch mode", "batch", LARGER_BEFORE),
+    ("best: the last three rows with another value", "hot", LAST_OTHERS),
+    ("best: those rows in batch mode", "batch", LAST_OTHERS),
+    ("best: the extremes of the earlier rows with another value", "hot", EXTREMES.format("b.ts < a.ts AND b.s <> a.s")),
+    ("best: those extremes in batch mode", "batch", EXTREMES.format("b.ts < a.ts AND b.s <> a.s")),
     ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same beside a narrow inequality", "even", f"{WATCHED} AND b.n < 3 - a.n"),
     ("words: the first join of changes", "changes", WATCHED),

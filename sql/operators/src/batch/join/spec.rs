@@ -6,7 +6,6 @@ use arrow_buffer::NullBuffer;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
-use crate::join::best::Best;
 use crate::join::pairs::has_null;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,9 +54,6 @@ pub struct HashJoin {
     /// Of a left join: a right column in which its readers want only NULL. It is set for each start.
     #[serde(skip)]
     pub null_tested: Option<usize>,
-    /// The partners that its reader needs. It is set for each start.
-    #[serde(skip)]
-    pub best: Option<Best>,
 }
 
 impl HashJoin {

@@ -136,7 +136,6 @@ mod tests {
                 build: 1,
                 reads_build_first: true,
                 null_tested: None,
-                best: None,
             };
             let mut split = Split::new(&scratch, 0, (1, 500), 1 << 20, 1 << 14);
             for (side, keys) in [(1, 0..500), (0, 400..2400)] {
