@@ -113,7 +113,8 @@ class Vectorized:
         columns = pa.ipc.read_record_batch(pa.py_buffer(body), self.inputs).columns
         arguments = list(map(self.series, columns, self.parameters)) if self.pd else list(columns)
         for at in self.scalars:
-            arguments[at] = columns[at][0].as_py()
+            value = columns[at][0].as_py()
+            arguments[at] = value.replace(tzinfo=None) if value and self.parameters[at].kind == "TimestampLtz" else value
         values = self.function(*arguments)
         try:
             column = self.column(values, self.result)

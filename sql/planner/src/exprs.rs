@@ -258,6 +258,20 @@ pub fn is_exact(ty: &Type) -> bool {
     !matches!(ty, Type::Float | Type::Double) && !ty.is_nested()
 }
 
+/// Whether a sum or a difference rises with its last operand, or else with the one before. `None` unless it never turns.
+pub fn rises_with(value: &Expr, is_last: bool) -> Option<bool> {
+    match value.as_call()? {
+        ("+", _) if value.ty.is_numeric() => Some(true),
+        ("-", _) if value.ty.is_numeric() => Some(!is_last),
+        // A count of months, or of days in a time zone, can fall as a time rises.
+        ("TIMESTAMPDIFF", [unit, times @ ..]) => {
+            let are_local = times.iter().all(|time| matches!(time.ty, Type::Date | Type::Timestamp(_)));
+            (fixed_unit_ms(unit).is_some() && are_local).then_some(is_last)
+        }
+        _ => None,
+    }
+}
+
 /// A date or a timestamp.
 pub fn is_time(ty: &Type) -> bool {
     matches!(ty, Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_))

@@ -26,7 +26,9 @@ fn a_top_has_the_best_partners_under_any_condition() {
         "SELECT id, (SELECT id FROM u b WHERE (b.s = a.s OR MOD(a.id, 2) = MOD(b.id, 2)) AND b.x < a.x ORDER BY x DESC, id LIMIT 1) FROM t a".into(),
         first(&format!("t a LEFT JOIN u b {larger}"), "PARTITION BY a.id ORDER BY b.d NULLS FIRST, a.x, b.id DESC", 3),
         first(&format!("u b RIGHT JOIN t a {larger}"), "PARTITION BY a.k ORDER BY b.s DESC, b.id, a.id", 2),
+        first(&format!("t a JOIN u b {larger}"), "PARTITION BY a.id ORDER BY COALESCE(b.s, 'x'), a.id - b.id", 2),
         // Each of these needs all pairs.
+        first(&format!("t a JOIN u b {larger}"), "PARTITION BY a.id ORDER BY a.k - b.x, b.id", 1),
         first(&format!("t a JOIN u b {larger}"), "PARTITION BY a.id, b.s ORDER BY b.id", 1),
         first(&format!("t a JOIN u b {larger}"), "PARTITION BY a.id ORDER BY a.x * b.x, b.id", 1),
         first(&format!("t a LEFT JOIN u b {larger} WHERE COALESCE(b.k, 0) < 3"), "PARTITION BY a.id ORDER BY b.id", 1),
@@ -43,9 +45,11 @@ fn extremes_are_those_of_the_best_partners() {
     check(&[
         of("MAX(b.d), MIN(b.s), MAX(b.ts), MIN(a.x), COUNT(DISTINCT a.s)", "LEFT JOIN"),
         of("MAX(b.k) FILTER (WHERE a.x > 0)", "JOIN"),
+        of("MAX(b.id) FILTER (WHERE b.x < 0), MIN(CASE WHEN b.s <> '1' THEN b.m END)", "LEFT JOIN"),
+        of("MIN(TIMESTAMPDIFF(SECOND, b.ts, a.ts)), MAX(a.k - b.m), MAX(b.id + a.k)", "JOIN"),
         // Each of these needs all pairs.
         of("MAX(b.k), COUNT(*)", "JOIN"),
-        of("MAX(b.id) FILTER (WHERE b.x < 0)", "JOIN"),
+        of("MAX(b.id) FILTER (WHERE b.k < a.k)", "JOIN"),
         of("MIN(b.id), COUNT(DISTINCT b.s)", "JOIN"),
         of("MIN(b.id)", "FULL JOIN"),
     ]);

@@ -3,6 +3,9 @@
 //! Leaving out the other pairs changes neither results nor the layout of state. So stored plans do not say this, and it is
 //! decided for each start.
 
+use std::ops::Range;
+use std::sync::Arc;
+
 use flott_expr::Expr;
 use flott_table::aggregate::{Call, Function};
 use flott_table::join::Best;
@@ -11,78 +14,109 @@ use flott_table::row::SortKey;
 use super::node::{Node, Step};
 use super::operator::Operator;
 use super::plan::Plan;
+use super::stateless::Evaluator;
 use super::steps::Batch;
-use crate::exprs::{ExprExt, columns, is_exact, is_safe, only_overflows, widened_column};
+use crate::exprs::{
+    ExprExt, columns, intern, is_exact, is_safe, only_overflows, rises_with, widens, without_casts,
+};
 
 /// A larger limit seldom drops a pair.
 const LIMIT_MAX: usize = 100;
 /// Each order has its own index.
 const ORDERS_MAX: usize = 4;
 
-/// What a column is among the pairs of one row.
-#[derive(Clone, Copy, PartialEq)]
-enum Origin {
-    Same,
-    /// Ordered like this column of the partner.
-    Partner(usize),
-    Other,
+/// The side of a join whose best rows are sought. Expressions are over the columns of both sides.
+struct Partners {
+    side: usize,
+    columns: Range<usize>,
+    /// Those of its columns that may differ among the partners of a row.
+    varying: Vec<usize>,
+    /// What its orders sort by, over its own columns.
+    values: Vec<Expr>,
 }
 
-fn origin(expr: &Expr, input: &[Origin]) -> Origin {
-    match widened_column(expr).and_then(Expr::as_column) {
-        Some(at) => input[at],
-        None if columns([expr]).iter().all(|at| input[*at] == Origin::Same) => Origin::Same,
-        None => Origin::Other,
+impl Partners {
+    fn varies(&self, expr: &Expr) -> bool {
+        columns([expr]).iter().any(|at| self.varying.contains(at))
     }
-}
 
-fn order_of(order: &[SortKey], origins: &[Origin]) -> Option<Vec<SortKey>> {
-    let key = |key: &SortKey| match origins[key.column] {
-        Origin::Partner(column) => Some(SortKey { column, ..*key }),
-        _ => None,
-    };
-    order.iter().filter(|key| origins[key.column] != Origin::Same).map(key).collect()
-}
-
-/// The order in which the first partner of a row decides an aggregate.
-fn order_for(call: &Call, origins: &[Origin]) -> Option<Vec<SortKey>> {
-    let (is_same, column) = (|at: usize| origins[at] == Origin::Same, call.argument?);
-    call.filter.is_none_or(is_same).then_some(())?;
-    match call.function {
-        Function::Min | Function::Max if !call.argument_type.is_nested() => order_of(
-            &[SortKey { column, descending: call.function == Function::Max, nulls_first: false }],
-            origins,
-        ),
-        function => (call.is_distinct && function.is_basic() && is_same(column)).then(Vec::new),
+    /// A key that sorts the partners of a row as `key` sorts this value. If it `is_last`, it may part some that tie.
+    fn key(&mut self, value: &Expr, key: SortKey, is_last: bool) -> Option<SortKey> {
+        let value = without_casts(value, widens);
+        if columns([value]).iter().all(|at| self.columns.contains(at)) && is_safe(value) {
+            let column = intern(&mut self.values, value.remap(|at| at - self.columns.start));
+            return Some(SortKey { column, ..key });
+        }
+        let (_, [.., one, other]) = value.as_call().filter(|_| is_last && is_exact(&value.ty))? else {
+            return None;
+        };
+        let (own, fixed) = if self.varies(other) { (other, one) } else { (one, other) };
+        let rises = rises_with(value, self.varies(other)).filter(|_| !self.varies(fixed))?;
+        self.key(own, SortKey { descending: key.descending == rises, ..key }, true)
     }
-}
 
-/// What a reader needs of the partners of a side.
-fn needs(reader: &Node, side: usize, origins: &[Origin]) -> Option<Best> {
-    let of_rank = |order: &[SortKey], limit: usize| {
-        let orders = vec![order_of(order, origins)?];
-        (1..=LIMIT_MAX).contains(&limit).then_some(Best { side, orders, limit, orders_zeros: false })
-    };
-    let of_calls = |calls: &[Call]| {
+    fn order(&mut self, keys: &[SortKey], input: &[Expr]) -> Option<Vec<SortKey>> {
+        let keys = Vec::from_iter(keys.iter().filter(|key| self.varies(&input[key.column])));
+        keys.iter()
+            .zip(1..)
+            .map(|(key, number)| self.key(&input[key.column], **key, number == keys.len()))
+            .collect()
+    }
+
+    fn of_rank(&mut self, keys: &[SortKey], limit: usize, input: &[Expr]) -> Option<Best> {
+        let orders = vec![self.order(keys, input).filter(|_| (1..=LIMIT_MAX).contains(&limit))?];
+        Some(Best { side: self.side, values: None, orders, limit, orders_zeros: false })
+    }
+
+    /// The order in which the first partner of a row decides an aggregate.
+    fn of_call(&mut self, call: &Call, input: &[Expr]) -> Option<Vec<SortKey>> {
+        let mut value = input[call.argument?].clone();
+        if let Some(filter) = call.filter.map(|at| &input[at]).filter(|filter| self.varies(filter)) {
+            value = Expr::call("CASE", vec![filter.clone(), value.clone(), Expr::null(value.ty)]).ok()?;
+        }
+        match call.function {
+            Function::Min | Function::Max if !value.ty.is_nested() => self.order(
+                &[SortKey { column: 0, descending: call.function == Function::Max, nulls_first: false }],
+                &[value],
+            ),
+            function => (call.is_distinct && function.is_basic() && !self.varies(&value)).then(Vec::new),
+        }
+    }
+
+    fn of_group(&mut self, calls: &[Call], input: &[Expr]) -> Option<Best> {
         let mut orders = Vec::new();
         for call in calls {
             orders.extend(
-                Some(order_for(call, origins)?).filter(|order| !order.is_empty() && !orders.contains(order)),
+                Some(self.of_call(call, input)?).filter(|order| !order.is_empty() && !orders.contains(order)),
             );
         }
         orders.resize(orders.len().max(1), Vec::new());
-        (orders.len() <= ORDERS_MAX).then_some(Best { side, orders, limit: 1, orders_zeros: true })
-    };
-    let (keys, best) = match &reader.step {
-        Step::Stateful { spec: Operator::Rank(rank), .. } if !rank.later_wins => {
-            (rank.keys, of_rank(&rank.order, rank.limit)?)
-        }
-        Step::Batch(Batch::Sort(sort)) if !sort.later_wins => (sort.keys, of_rank(&sort.order, sort.limit?)?),
-        Step::Stateful { spec: Operator::Group { spec, .. }, .. } => (spec.keys, of_calls(&spec.calls)?),
-        Step::Batch(Batch::Aggregate(group)) => (group.keys, of_calls(&group.calls)?),
-        _ => return None,
-    };
-    origins[..keys].iter().all(|key| *key == Origin::Same).then_some(best)
+        (orders.len() <= ORDERS_MAX).then_some(Best {
+            side: self.side,
+            values: None,
+            orders,
+            limit: 1,
+            orders_zeros: true,
+        })
+    }
+
+    /// What a reader needs of them, if it gets these columns.
+    fn of_reader(&mut self, reader: &Node, input: &[Expr]) -> Option<Best> {
+        let (keys, best) = match &reader.step {
+            Step::Stateful { spec: Operator::Rank(rank), .. } if !rank.later_wins => {
+                (rank.keys, self.of_rank(&rank.order, rank.limit, input))
+            }
+            Step::Batch(Batch::Sort(sort)) if !sort.later_wins => {
+                (sort.keys, self.of_rank(&sort.order, sort.limit?, input))
+            }
+            Step::Stateful { spec: Operator::Group { spec, .. }, .. } => {
+                (spec.keys, self.of_group(&spec.calls, input))
+            }
+            Step::Batch(Batch::Aggregate(group)) => (group.keys, self.of_group(&group.calls, input)),
+            _ => return None,
+        };
+        best.filter(|_| !input[..keys].iter().any(|key| self.varies(key)))
+    }
 }
 
 impl Plan {
@@ -97,34 +131,52 @@ impl Plan {
             }
             _ => return None,
         };
-        (condition.is_some() && self.may_skip_tests(condition) && !self.settings.without_rewrites)
+        // A filter that an edit has added drops pairs after the join.
+        (!self.guards.contains_key(&at)
+            && condition.is_some()
+            && self.may_skip_tests(condition)
+            && !self.settings.has_former_pairs)
             .then_some(())?;
+        let all = types.concat();
+        let output = output.cloned().unwrap_or_else(|| Vec::from_iter(0..all.len()));
+        let (reader, input) =
+            self.past_calcs(at, output.into_iter().map(|at| Expr::column(at, all[at].clone())).collect())?;
         let of_side = |side: usize| {
-            let origin = |column: usize| {
-                let own = column.checked_sub(side * types[0].len()).filter(|own| *own < types[side].len());
-                // Equal floats may differ in the sign of a zero.
-                own.filter(|own| *own >= keys || !is_exact(&types[side][*own]))
-                    .map_or(Origin::Same, Origin::Partner)
-            };
-            let all = Vec::from_iter(0..types[0].len() + types[1].len());
-            self.read_of(at, side, output.unwrap_or(&all).iter().copied().map(origin).collect())
+            let start = side * types[0].len();
+            let columns = start..start + types[side].len();
+            // Equal floats may differ in the sign of a zero.
+            let varying = columns.clone().filter(|at| *at >= start + keys || !is_exact(&all[*at])).collect();
+            let mut partners = Partners { side, columns, varying, values: Vec::new() };
+            let best = partners.of_reader(reader, &input)?;
+            Some(Best {
+                values: Some(Arc::new(Evaluator::new(&[], partners.values, &[], &self.settings).ok()?)),
+                ..best
+            })
         };
         [1, 0].into_iter().filter(|side| !outer[*side]).find_map(of_side)
     }
 
-    /// Follows the rows of a node to the reader that keeps few.
-    fn read_of(&self, mut at: usize, side: usize, mut origins: Vec<Origin>) -> Option<Best> {
+    /// The only reader of a node beyond projections and unions, and its input in terms of the node's `columns`.
+    fn past_calcs(&self, mut at: usize, mut columns: Vec<Expr>) -> Option<(&Node, Vec<Expr>)> {
+        // A pair that is left out causes no overflow, and so no dead letter.
+        let overflows = |expr: &Expr| {
+            only_overflows(expr)
+                || rises_with(expr, true).is_some() && expr.children().iter().all(only_overflows)
+        };
         let may_skip = |expr: &Expr| {
-            is_safe(expr) || expr.is_deterministic() && only_overflows(expr) && self.letter_scan().is_none()
+            is_safe(expr) || expr.is_deterministic() && overflows(expr) && self.letter_scan().is_none()
         };
         loop {
             at = self.only_reader(at)?;
             match &self.nodes[at].0.step {
                 Step::Union => {}
-                Step::Calc { filter, project } if filter.is_empty() && project.iter().all(may_skip) => {
-                    origins = project.iter().map(|expr| origin(expr, &origins)).collect();
+                Step::Calc { filter, project } if filter.is_empty() => {
+                    let inlined = |expr: &Expr| {
+                        (may_skip(expr) && expr.can_inline(&columns)).then(|| expr.inline(&columns))
+                    };
+                    columns = project.iter().map(inlined).collect::<Option<_>>()?;
                 }
-                _ => return needs(&self.nodes[at].0, side, &origins),
+                _ => return Some((&self.nodes[at].0, columns)),
             }
         }
     }

@@ -33,8 +33,7 @@ impl HashJoin {
         senders: &mut Senders,
         links: &[Link],
     ) -> Result<ChangeStream> {
-        let spec =
-            Spec { null_tested: plan.null_tested(at), best: plan.best_partners(at), ..self.spec.clone() };
+        let spec = Spec { null_tested: plan.null_tested(at), ..self.spec.clone() };
         let names = joined_names(plan.nodes[at].1.iter().map(|input| &plan.nodes[*input].0));
         let test = plan.pair_test(
             at,
@@ -51,12 +50,12 @@ impl HashJoin {
         let filters = Vec::from_iter(
             links.iter().filter(|link| link.join == at).map(|link| (link.key, link.filter.clone())),
         );
-        let has_all = self.broadcast == Some(spec.build);
+        let (has_all, best) = (self.broadcast == Some(spec.build), plan.best_partners(at));
         Ok(senders.noting(left.env(), test.sends_letters(), || {
             left.transform_with(&[&right], name, move |ctx| {
                 let (part, parts) = if has_all { (0, 1) } else { (ctx.task.subtask, ctx.task.parallelism) };
                 let collectors = filters.iter().map(|(key, filter)| (*key, filter.collector(part, parts)));
-                Ok(spec.operator(ctx, test.open(ctx), collectors.collect()))
+                Ok(spec.operator(ctx, (test.open(ctx), best.clone()), collectors.collect()))
             })
         }))
     }
@@ -131,7 +130,6 @@ impl Lowering<'_> {
             build: usize::from(rows[1] <= rows[0]),
             reads_build_first: false,
             null_tested: None,
-            best: None,
         };
         let broadcast = broadcast_side(&spec, rows);
         let side = |side: usize| ["left", "right"][side];

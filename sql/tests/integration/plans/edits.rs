@@ -324,6 +324,16 @@ fn a_filter_on_stored_rows_outlasts_a_second_edit() {
 }
 
 #[test]
+fn a_new_filter_may_refuse_the_best_stored_partner() {
+    let insert = "INSERT INTO tops SELECT a.id, MIN(b.id), 0 FROM t a JOIN t b
+        ON a.id / 1000 = b.id / 1000 AND b.id < a.id AND b.n <> a.n AND b.k <> a.k";
+    let script = |rate, filter: &str| tables(rate) + &set_of(&format!("{insert} {filter} GROUP BY a.id;"));
+    let job = Killed::when(&script(20, ""), |_| true);
+    let tops = added(&job.restore(&script(FAST, "WHERE b.id > 3")), "tops");
+    assert_eq!(tops.iter().filter(|row| row[0] == 400).map(|row| row[1]).min(), Some(5));
+}
+
+#[test]
 fn an_old_row_does_not_hide_the_error_of_a_new_one() {
     // The rows of the first query are updated. Of the second, a new row comes before an old one goes.
     let groups = [

@@ -15,12 +15,14 @@ use super::spec::HashJoin;
 use super::store::{ROWS_MAX, Store};
 use crate::batch::runner::{BatchOperator, BatchRunner};
 use crate::batch::spill::Scratch;
-use crate::join::Condition;
+use crate::join::{Best, Condition};
 
 /// A side of so few rows becomes the table as soon as it ends.
 const FEW_ROWS: usize = 4 * ROWS_MAX;
 /// A larger build side waits until the other one has this fraction of its rows, in case the estimate was wrong.
 const DOUBT: usize = 8;
+/// Partners that do not fit in memory become the table if they have at most so many times the rows of the other side.
+const PARTNERS_RATIO: usize = 16;
 
 pub struct Joining {
     output: Output,
@@ -39,7 +41,8 @@ pub struct Joining {
 }
 
 impl Joining {
-    pub fn open(ctx: &OperatorContext, spec: HashJoin, condition: Option<Arc<dyn Condition>>) -> Self {
+    pub fn open(ctx: &OperatorContext, output: Output) -> Self {
+        let spec = &output.spec;
         if spec.reads_build_first {
             ctx.task.read_first(spec.build as u16);
         }
@@ -50,7 +53,7 @@ impl Joining {
             is_divisible: spec.keys() > 0,
         };
         Joining {
-            output: Output::new(ctx, spec, condition),
+            output,
             lease: ctx.lease(),
             scratch,
             has_ended: [false; 2],
@@ -66,8 +69,17 @@ impl Joining {
     fn build_side(&self, part: &Part) -> Option<usize> {
         let of_parts =
             self.output.branches().and_then(Condition::part_side).filter(|_| self.output.spec.keys() == 0);
-        // Only a table of the partners spares pairs.
-        let of_best = self.output.best().filter(|_| self.crowding.is_crowded()).map(|best| best.side);
+        // Only a table of the partners spares pairs. But few rows may have few pairs, as ranges that do not overlap do.
+        let is_affordable = |side: &usize| {
+            !part.sides[*side].is_spilled()
+                || part.sides[*side].rows() <= PARTNERS_RATIO * part.sides[1 - side].rows()
+        };
+        let of_best = self
+            .output
+            .best
+            .as_ref()
+            .map(|best| best.side)
+            .filter(|side| is_affordable(side) && self.crowding.is_crowded());
         if let Some(side) = of_parts.or(of_best) {
             return self.has_ended[side].then_some(side);
         }
@@ -130,7 +142,7 @@ impl BatchOperator for Joining {
         if side == spec.build {
             self.collectors.iter_mut().for_each(|(key, collector)| collector.add(&batch.columns()[*key]));
         }
-        if self.inputs.is_some() && self.output.best().is_some_and(|best| best.side != side) {
+        if self.inputs.is_some() && self.output.best.as_ref().is_some_and(|best| best.side != side) {
             self.crowding.add(spec, &batch);
         }
         match (&mut self.inputs, &mut self.pass) {
@@ -162,7 +174,8 @@ impl BatchOperator for Joining {
         let Some(pass) = &mut self.pass else { return self.begin() };
         let progress = pass.step(self.has_ended == [true; 2], &self.lease, &mut self.output, out)?;
         if let Some(pass) = self.pass.take_if(|_| progress == Progress::Done) {
-            self.parts.extend(pass.into_parts(&self.scratch));
+            let parts = pass.into_parts(&self.scratch, |part| self.build_side(part));
+            self.parts.extend(parts);
             self.lease.hold(0);
         }
         Ok(progress != Progress::NeedsInput)
@@ -181,10 +194,12 @@ impl HashJoin {
     pub fn operator(
         &self,
         ctx: &OperatorContext,
-        condition: Option<Arc<dyn Condition>>,
+        (condition, best): (Option<Arc<dyn Condition>>, Option<Best>),
         collectors: Vec<(usize, KeyCollector)>,
     ) -> impl ColumnarOperator + use<> {
         let spec = self.clone();
-        BatchRunner::new(ctx, move |ctx| Ok(Joining { collectors, ..Joining::open(ctx, spec, condition) }))
+        BatchRunner::new(ctx, move |ctx| {
+            Ok(Joining { collectors, ..Joining::open(ctx, Output::new(ctx, spec, condition).reading(best)) })
+        })
     }
 }

@@ -33,6 +33,8 @@ pub fn sides<'a>(side: usize, own: Rows<'a>, other: Rows<'a>) -> [Rows<'a>; 2] {
 pub struct Output {
     pub spec: HashJoin,
     condition: Option<Arc<dyn Condition>>,
+    /// The partners that the reader needs, if the condition lets a search find only those.
+    pub best: Option<Best>,
     ctx: OperatorContext,
     small: Pieces,
     /// What `NOT IN` needs to know of the right input. No left row is emitted before that has ended.
@@ -45,11 +47,16 @@ impl Output {
         Output {
             spec,
             condition,
+            best: None,
             ctx: ctx.clone(),
             small: Pieces::default(),
             has_right_rows: false,
             has_right_null: false,
         }
+    }
+
+    pub fn reading(self, best: Option<Best>) -> Self {
+        Output { best: best.filter(|_| self.condition.as_deref().is_some_and(Best::serves)), ..self }
     }
 
     pub fn has_condition(&self) -> bool {
@@ -96,11 +103,6 @@ impl Output {
     /// The condition, if it has branches to search by.
     pub fn branches(&self) -> Option<&dyn Condition> {
         self.condition.as_deref().filter(|condition| condition.branch_count() > 0)
-    }
-
-    /// The partners that the reader needs, if the condition lets a search find only those.
-    pub fn best(&self) -> Option<&Best> {
-        self.spec.best.as_ref().filter(|_| self.condition.as_deref().is_some_and(Best::serves))
     }
 
     /// For which of so many pairs the condition holds, if there is one.

@@ -259,12 +259,12 @@ impl Pass {
         Ok(Progress::Worked)
     }
 
-    /// What it has left on disk.
-    pub fn into_parts(self, scratch: &Scratch) -> Vec<Part> {
+    /// What it has left on disk. `build_side` tells which side of a part will be its table.
+    pub fn into_parts(self, scratch: &Scratch, build_side: impl Fn(&Part) -> Option<usize>) -> Vec<Part> {
         let Method::Split(split) = self.method else { return Vec::new() };
         let part = |sides| {
             let part = Part { sides, level: self.part.level + 1, is_divisible: true };
-            let needed = part.bytes_to_build(0).min(part.bytes_to_build(1));
+            let needed = part.bytes_to_build(build_side(&part).unwrap_or(self.build));
             Part { is_divisible: needed < self.needed - self.needed / 4, ..part }
         };
         split.into_parts(scratch).map(part).collect()

@@ -439,7 +439,6 @@ mod tests {
             build: 1,
             reads_build_first: false,
             null_tested: None,
-            best: None,
         };
         let output = Output::new(&OperatorContext::new(task, "join", "join"), spec, None);
         let texts = |rows: usize, width: usize| {

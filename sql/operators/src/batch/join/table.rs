@@ -121,13 +121,14 @@ impl Table {
         (self.ordered, self.points) = (None, None);
         let Groups::Many { ranges, rows } = &mut self.groups else { return };
         let operands = || output.operands(self.side, (&self.columns, self.rows), self.side);
-        if let Some(best) = output.best().filter(|best| best.side == self.side)
+        if let Some(best) = output.best.as_ref().filter(|best| best.side == self.side)
             && ranges.iter().any(|[start, end]| end - start >= GROUP_ROWS_MIN.max(2 * best.limit as u32))
             && let Ok(table) = ChangeBatch::new(self.rows, self.columns.clone())
+            && let groups =
+                ranges.iter().map(|[start, end]| rows[*start as usize..*end as usize].iter().copied())
+            && let Ok(index) = BestIndex::new(best, (&table, &operands()), groups)
         {
-            let groups =
-                ranges.iter().map(|[start, end]| rows[*start as usize..*end as usize].iter().copied());
-            self.best = Some(BestIndex::new(best, (&table, &operands()), groups));
+            self.best = Some(index);
             return;
         }
         self.ordered = Ordered::new(ranges, rows, operands);

@@ -19,8 +19,8 @@ use flott_types::Type;
 
 use super::store::ROWS_MAX;
 use super::{HashJoin, JoinKind};
-use crate::join::Condition;
 use crate::join::tests::best::{Earlier, random_rows};
+use crate::join::{Best, Condition};
 use crate::testing::{Rig, Table};
 
 const KINDS: [JoinKind; 7] = [
@@ -89,19 +89,18 @@ impl<Op: ColumnarOperator> ColumnarOperator for Tagged<Op> {
 fn spec(kind: JoinKind, null_safe: Vec<bool>, build: usize) -> HashJoin {
     let (types, output) =
         ([0, 1].map(|_| vec![Type::BigInt; 3]), if kind.has_pairs() { vec![2, 0, 5, 4] } else { vec![2, 1] });
-    HashJoin {
-        kind,
-        null_safe,
-        types,
-        output,
-        build,
-        reads_build_first: false,
-        null_tested: None,
-        best: None,
-    }
+    HashJoin { kind, null_safe, types, output, build, reads_build_first: false, null_tested: None }
 }
 
 fn rig(spec: &HashJoin, condition: Option<Arc<dyn Condition>>, settings: Settings) -> Rig {
+    rig_reading(spec, (condition, None), settings)
+}
+
+fn rig_reading(
+    spec: &HashJoin,
+    condition: (Option<Arc<dyn Condition>>, Option<Best>),
+    settings: Settings,
+) -> Rig {
     let spec = spec.clone();
     Rig::new(move |_| {
         let ctx = OperatorContext::new(
@@ -293,10 +292,12 @@ fn best_pairs(
     sides: &[Vec<[i64; 3]>; 2],
     (build, bytes): (usize, usize),
 ) -> Table {
-    let spec =
-        HashJoin { output: (0..6).collect(), best: Some(on.best.clone()), ..spec(kind, vec![false], build) };
-    let mut rig =
-        rig(&spec, Some(on.clone()), Settings { operator_memory_bytes: bytes, ..Settings::default() });
+    let spec = HashJoin { output: (0..6).collect(), ..spec(kind, vec![false], build) };
+    let mut rig = rig_reading(
+        &spec,
+        (Some(on.clone()), Some(on.best.clone())),
+        Settings { operator_memory_bytes: bytes, ..Settings::default() },
+    );
     for side in [build, 1 - build] {
         let rows =
             Vec::from_iter(sides[side].iter().map(|row| row.map(|value| (value >= 0).then_some(value))));
@@ -335,4 +336,12 @@ fn a_row_of_a_hot_key_meets_few_partners() {
         let tested = on.tested.load(Ordering::Relaxed);
         assert!(tested < 20 * 250, "{order:?} {tested}");
     }
+}
+
+#[test]
+fn the_partners_of_one_key_may_exceed_memory() {
+    let sides = [100, 1000]
+        .map(|count| Vec::from_iter((0..count).map(|at| [1, at * 1000 / count, at * 7919 % 1999])));
+    let on = Earlier::new(1, 2, &[(2, true)], 1);
+    on.check(&sides, true, &best_pairs(&on, JoinKind::Left, &sides, (0, 6000)));
 }

@@ -9,6 +9,7 @@ use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::Result;
 
 use super::spec::Best;
 use crate::batch::join::ordered::{Operands, bounds_of};
@@ -64,7 +65,9 @@ impl BestIndex {
         best: &Best,
         (rows, operands): (&ChangeBatch, &Operands),
         groups: impl IntoIterator<Item = G>,
-    ) -> Self {
+    ) -> Result<Self> {
+        let values = best.values.as_ref().map(|values| values.run(rows, 0)).transpose()?;
+        let values = values.as_ref().unwrap_or(rows);
         let (bounds, mut all) = (bounds_of(operands), Vec::with_capacity(rows.len()));
         let add = |group: G| {
             let start = all.len();
@@ -78,13 +81,13 @@ impl BestIndex {
             limit: best.limit,
         };
         let tree = |order: &Vec<SortKey>| {
-            let columns = Vec::from_iter(order.iter().map(|key| rows.columns()[key.column].clone()));
+            let columns = Vec::from_iter(order.iter().map(|key| values.columns()[key.column].clone()));
             let encoder =
                 if best.orders_zeros { Encoder::of_values(&columns) } else { Encoder::of_keys(&columns) };
             index.tree(&Orders::by(&encoder, rows.len(), order), &all)
         };
         index.trees = best.orders.iter().map(tree).collect();
-        index
+        Ok(index)
     }
 
     fn tree(&self, orders: &Orders, rows: &[u32]) -> Tree {

@@ -43,7 +43,7 @@ enum Key {
 /// Rows, with the number of the key of each.
 struct Piece(ChangeBatch, Vec<u32>);
 
-struct Run {
+struct Indexed {
     rows: Piece,
     /// The key of each group, ascending.
     keys: Vec<u32>,
@@ -58,7 +58,7 @@ pub struct Kept {
     keys: HashMap<Vec<u8>, Key>,
     next_number: u32,
     /// Each is more than twice as long as the next.
-    runs: Vec<Run>,
+    runs: Vec<Indexed>,
     unindexed: Vec<Piece>,
     rows: usize,
     bytes: usize,
@@ -117,7 +117,7 @@ impl Kept {
                 let rows = ChangeBatch::new(count, self.decoder.finish()?.columns)?;
                 self.add(&rows, vec![number; count])?;
                 if !self.fits() {
-                    // No row finds those of this number, and the next trim drops them.
+                    // No row finds those of this number. They count until all are dropped.
                     self.debt = self.rows;
                     return Ok(None);
                 }
@@ -173,8 +173,8 @@ impl Kept {
         let groups = by_key.chunk_by(|one, next| key_of(one) == key_of(next));
         let keys = groups.clone().map(|rows| key_of(&rows[0])).collect();
         let operands = self.condition.operands_for(self.best.side, self.best.side, &rows);
-        let index = BestIndex::new(&self.best, (&rows, &operands), groups.map(|rows| rows.iter().copied()));
-        self.runs.push(Run { rows: Piece(rows, numbers), keys, index: Rc::new(index) });
+        let index = BestIndex::new(&self.best, (&rows, &operands), groups.map(|rows| rows.iter().copied()))?;
+        self.runs.push(Indexed { rows: Piece(rows, numbers), keys, index: Rc::new(index) });
         Ok(())
     }
 
@@ -186,7 +186,7 @@ impl Kept {
         self.index()?;
         let limits =
             limits_of(&self.condition.operands_for(self.best.side, 1 - self.best.side, batch), batch.len());
-        let search = |run: &Run| {
+        let search = |run: &Indexed| {
             let seeker = |&(row, key): &(u32, u32)| {
                 Some(Seeker {
                     row,

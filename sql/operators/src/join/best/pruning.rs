@@ -64,7 +64,7 @@ impl Pruning {
             best,
             (partners, &operands),
             groups.iter().map(|both| both[1 - own].iter().copied()),
-        );
+        )?;
         let limits = limits_of(&condition.operands_for(best.side, 1 - best.side, seeking), seeking.len());
         let rows =
             groups.iter().zip(0..).flat_map(|(both, group)| both[own].iter().map(move |row| (*row, group)));

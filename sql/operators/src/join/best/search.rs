@@ -17,7 +17,7 @@ pub struct Seeker {
     pub limits: [i128; 2],
 }
 
-/// The search of a row in one order. It keeps no nodes between steps, so it passes the candidates that it has `seen` again.
+/// The search of a row, in one order after the other. It keeps no nodes between steps, so it passes the candidates that it has `seen` again.
 struct Open {
     seeker: Seeker,
     order: usize,
@@ -33,10 +33,8 @@ pub struct BestSearch {
 
 impl BestSearch {
     pub fn new(index: &BestIndex, seekers: impl IntoIterator<Item = Seeker>) -> Self {
-        let of_seeker = |seeker| {
-            (0..index.orders()).map(move |order| Open { seeker, order, seen: 0, lacking: index.limit })
-        };
-        let mut open = Vec::from_iter(seekers.into_iter().flat_map(of_seeker));
+        let first = |seeker| Open { seeker, order: 0, seen: 0, lacking: index.limit };
+        let mut open = Vec::from_iter(seekers.into_iter().map(first));
         open.reverse();
         BestSearch { open, frontier: Frontier::new() }
     }
@@ -70,7 +68,9 @@ impl BestSearch {
             let (start, may_have_more) = (found.len(), own.len() == wanted);
             found.extend(own.filter(|at| holds.get_bit(*at)).take(open.lacking).map(|at| pairs[at]));
             (open.seen, open.lacking) = (open.seen + wanted, open.lacking - (found.len() - start));
-            if may_have_more && open.lacking > 0 {
+            if open.lacking == 0 && open.order + 1 < index.orders() {
+                self.open.push(Open { order: open.order + 1, seen: 0, lacking: index.limit, ..open });
+            } else if open.lacking > 0 && may_have_more {
                 self.open.push(open);
             }
         }

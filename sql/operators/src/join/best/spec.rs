@@ -1,13 +1,18 @@
 //! Which partners of a row the reader of a join needs.
 
+use std::sync::Arc;
+
 use crate::join::pairs::Condition;
+use crate::recall::Evaluate;
 use crate::row::SortKey;
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Best {
     /// The side of the partners. It is not outer.
     pub side: usize,
-    /// Over the columns of that side. A row needs its first `limit` partners in each order. Several orders may repeat a pair.
+    /// Computes what orders the rows of that side, unless their columns do. It cannot fail.
+    pub values: Option<Arc<dyn Evaluate>>,
+    /// A row needs its first `limit` partners in each order. Several orders may repeat a pair.
     pub orders: Vec<Vec<SortKey>>,
     pub limit: usize,
     /// Whether `-0.0` is less than `0.0`, as for `MIN` and `MAX`.

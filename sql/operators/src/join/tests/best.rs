@@ -18,7 +18,13 @@ impl Earlier {
     pub fn new(side: usize, inequalities: usize, orders: &[(usize, bool)], limit: usize) -> Arc<Self> {
         let order =
             |&(column, descending): &(usize, bool)| vec![SortKey { column, descending, nulls_first: false }];
-        let best = Best { side, orders: orders.iter().map(order).collect(), limit, orders_zeros: false };
+        let best = Best {
+            side,
+            values: None,
+            orders: orders.iter().map(order).collect(),
+            limit,
+            orders_zeros: false,
+        };
         Arc::new(Earlier { best, inequalities, tested: 0.into() })
     }
 

@@ -5,7 +5,7 @@ use flott_table::aggregate::Function;
 use flott_types::Type;
 
 use crate::exprs::{
-    ExprExt, fixed_unit_ms, is_exact, only_overflows, predicate, scale_of, widens, without_casts,
+    ExprExt, is_exact, only_overflows, predicate, rises_with, scale_of, widens, without_casts,
 };
 use crate::logical::{Aggregate, as_parameter, of_one_side, parameter};
 
@@ -21,7 +21,7 @@ impl Factors {
     pub fn of(part: &Aggregate, side: usize, left_width: usize) -> Option<Self> {
         let argument = part.argument.as_ref().filter(|_| part.filter.is_none() && !part.is_distinct)?;
         let value = if part.function == Function::Sum { without_casts(argument, widens) } else { argument };
-        let (name, all @ [.., one, other]) = value.as_call()? else { return None };
+        let (name, [.., one, other]) = value.as_call()? else { return None };
         let sides = [of_one_side(one, left_width)?.0, of_one_side(other, left_width)?.0];
         let is_last = sides[1] == side;
         let (own, partner) = if is_last { (other, one) } else { (one, other) };
@@ -36,12 +36,7 @@ impl Factors {
         };
         match (part.function, name) {
             (Function::Min | Function::Max, _) => {
-                let rises = match name {
-                    "+" if value.ty.is_numeric() => true,
-                    "-" if value.ty.is_numeric() => !is_last,
-                    "TIMESTAMPDIFF" if counts_fixed_units(all) => is_last,
-                    _ => return None,
-                };
+                let rises = rises_with(value, is_last)?;
                 let function =
                     if rises == (part.function == Function::Min) { Function::Min } else { Function::Max };
                 let first = Aggregate::plain(function, Some(own.clone()));
@@ -82,11 +77,4 @@ impl Factors {
         }
         self.second
     }
-}
-
-/// A count of months, or of days in a time zone, can fall as a time rises.
-fn counts_fixed_units(arguments: &[Expr]) -> bool {
-    let [unit, times @ ..] = arguments else { return false };
-    fixed_unit_ms(unit).is_some()
-        && times.iter().all(|time| matches!(time.ty, Type::Date | Type::Timestamp(_)))
 }
