@@ -67,7 +67,7 @@ pub fn review(pipeline: &Pipeline, is_thorough: bool) -> Result<Review> {
         for link in &links {
             let rows = if link.rows > 0 { format!(", about {} rows", link.rows) } else { String::new() };
             _ = writeln!(review.tables, "-- {} to {name}{rows}", link.source.name);
-            review.warnings.extend(link.warnings());
+            review.warnings.extend(link.warnings(pipeline.shares_targets));
         }
         review
             .obstacles

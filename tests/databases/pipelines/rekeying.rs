@@ -131,6 +131,7 @@ fn a_row_that_leaves_the_filter_without_an_event_gets_a_warning() {
     let Some(pipeline) = shared(tables, "transform:\n  - source-table: public.t\n    filter: n > 0") else {
         return;
     };
+    pipeline.wait_for("no other pipeline may write those keys");
     assert!(!pipeline.output().contains("left the filter"));
     pipeline.source.run("ALTER TABLE t ALTER n TYPE INT USING -n");
     pipeline.wait_for("left the filter without events");

@@ -107,7 +107,10 @@ impl Session<'_> {
         plan.skipped
             .iter()
             .for_each(|one| self.say(format!("table '{}' is not copied: {}", one.name, one.why)));
-        plan.links.iter().flat_map(plan::Link::warnings).for_each(|warning| self.say(warning));
+        plan.links
+            .iter()
+            .flat_map(|link| link.warnings(pipeline.shares_targets))
+            .for_each(|warning| self.say(warning));
         self.tables.skipped = std::mem::take(&mut plan.skipped);
         // Only a new capture skips the changes under a table's new name.
         if !is_first && !begins_to_drain && self.take_over(&plan) {

@@ -37,11 +37,18 @@ impl Link {
         self.shape.columns.iter().filter(move |(_, expr)| is_copy(expr)).map(|(field, _)| &field.name)
     }
 
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
+    pub fn warnings(&self, shares_targets: bool) -> impl Iterator<Item = String> {
         let SourceTable { name, left_out, .. } = &*self.source;
-        left_out.iter().map(move |column| {
+        let of_filter = (shares_targets && self.shape.filter.is_some()).then(|| {
+            format!(
+                "table '{name}': a change of a row that its filter refuses deletes that key in the shared target; \
+                 so no other pipeline may write those keys"
+            )
+        });
+        let of_columns = left_out.iter().map(move |column| {
             format!("table '{name}': '{column}' is not copied, since the log lacks generated columns")
-        })
+        });
+        of_columns.chain(of_filter)
     }
 }
 
