@@ -54,3 +54,18 @@ fn extremes_are_those_of_the_best_partners() {
         of("MIN(b.id)", "FULL JOIN"),
     ]);
 }
+
+#[test]
+fn a_rank_has_all_partners_that_tie() {
+    let of = |function: &str, order: &str, limit: usize| {
+        let from = format!("t a LEFT JOIN u b ON {KEY} AND b.ts < a.ts AND b.k > a.k");
+        first(&from, &format!("PARTITION BY a.id ORDER BY {order}"), limit).replace("ROW_NUMBER", function)
+    };
+    check(&[
+        of("RANK", "b.s DESC", 3),
+        of("DENSE_RANK", "b.d, a.x", 1),
+        // Each of these needs all pairs.
+        of("DENSE_RANK", "b.s", 2),
+        of("RANK", "TIMESTAMPDIFF(SECOND, b.ts, a.ts)", 1),
+    ]);
+}

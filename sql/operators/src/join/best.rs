@@ -13,4 +13,4 @@ pub(crate) use index::BestIndex;
 pub(super) use kept::Kept;
 pub(super) use pruning::Pruning;
 pub(crate) use search::{BestSearch, Seeker};
-pub use spec::Best;
+pub use spec::{Best, Ties};

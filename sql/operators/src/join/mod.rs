@@ -31,7 +31,7 @@ mod view;
 mod window;
 
 pub use crate::batch::join::ordered::{reversed, successors, with_ties};
-pub use best::Best;
+pub use best::{Best, Ties};
 pub use clocked::ClockedJoin;
 pub use deferred::Deferral;
 pub use dynamic_filter::DynamicFilter;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use flott_expr::Expr;
 use flott_table::aggregate::{Call, Function};
-use flott_table::join::Best;
+use flott_table::join::{Best, Ties};
+use flott_table::over::{Analytic, Extent, Frame, Over};
 use flott_table::row::SortKey;
 
 use super::node::{Node, Step};
@@ -19,6 +20,7 @@ use super::steps::Batch;
 use crate::exprs::{
     ExprExt, columns, intern, is_exact, is_safe, only_overflows, rises_with, widens, without_casts,
 };
+use crate::logical::limit_in;
 
 /// A larger limit seldom drops a pair.
 const LIMIT_MAX: usize = 100;
@@ -40,14 +42,14 @@ impl Partners {
         columns([expr]).iter().any(|at| self.varying.contains(at))
     }
 
-    /// A key that sorts the partners of a row as `key` sorts this value. If it `is_last`, it may part some that tie.
-    fn key(&mut self, value: &Expr, key: SortKey, is_last: bool) -> Option<SortKey> {
+    /// A key that sorts the partners of a row as `key` sorts this value. With `may_part`, it may part some that tie.
+    fn key(&mut self, value: &Expr, key: SortKey, may_part: bool) -> Option<SortKey> {
         let value = without_casts(value, widens);
         if columns([value]).iter().all(|at| self.columns.contains(at)) && is_safe(value) {
             let column = intern(&mut self.values, value.remap(|at| at - self.columns.start));
             return Some(SortKey { column, ..key });
         }
-        let (_, [.., one, other]) = value.as_call().filter(|_| is_last && is_exact(&value.ty))? else {
+        let (_, [.., one, other]) = value.as_call().filter(|_| may_part && is_exact(&value.ty))? else {
             return None;
         };
         let (own, fixed) = if self.varies(other) { (other, one) } else { (one, other) };
@@ -55,17 +57,19 @@ impl Partners {
         self.key(own, SortKey { descending: key.descending == rises, ..key }, true)
     }
 
-    fn order(&mut self, keys: &[SortKey], input: &[Expr]) -> Option<Vec<SortKey>> {
+    fn order(&mut self, keys: &[SortKey], ties: Ties, input: &[Expr]) -> Option<Vec<SortKey>> {
         let keys = Vec::from_iter(keys.iter().filter(|key| self.varies(&input[key.column])));
         keys.iter()
             .zip(1..)
-            .map(|(key, number)| self.key(&input[key.column], **key, number == keys.len()))
+            .map(|(key, number)| {
+                self.key(&input[key.column], **key, number == keys.len() && ties != Ties::All)
+            })
             .collect()
     }
 
-    fn of_rank(&mut self, keys: &[SortKey], limit: usize, input: &[Expr]) -> Option<Best> {
-        let orders = vec![self.order(keys, input).filter(|_| (1..=LIMIT_MAX).contains(&limit))?];
-        Some(Best { side: self.side, values: None, orders, limit, orders_zeros: false })
+    fn of_rank(&mut self, keys: &[SortKey], (limit, ties): (usize, Ties), input: &[Expr]) -> Option<Best> {
+        let orders = vec![self.order(keys, ties, input).filter(|_| (1..=LIMIT_MAX).contains(&limit))?];
+        Some(Best { side: self.side, values: None, orders, limit, ties })
     }
 
     /// The order in which the first partner of a row decides an aggregate.
@@ -77,6 +81,7 @@ impl Partners {
         match call.function {
             Function::Min | Function::Max if !value.ty.is_nested() => self.order(
                 &[SortKey { column: 0, descending: call.function == Function::Max, nulls_first: false }],
+                Ties::AnyButZeros,
                 &[value],
             ),
             function => (call.is_distinct && function.is_basic() && !self.varies(&value)).then(Vec::new),
@@ -96,23 +101,39 @@ impl Partners {
             values: None,
             orders,
             limit: 1,
-            orders_zeros: true,
+            ties: Ties::AnyButZeros,
         })
     }
 
-    /// What a reader needs of them, if it gets these columns.
-    fn of_reader(&mut self, reader: &Node, input: &[Expr]) -> Option<Best> {
+    fn of_over(&mut self, over: &Over, limit: usize, input: &[Expr]) -> Option<Best> {
+        let [Frame { extent: Extent::RUNNING, functions }] = &over.frames[..] else { return None };
+        let [Analytic::Rank { is_dense }] = functions[..] else { return None };
+        let best = self.of_rank(&over.order, (limit, Ties::All), input)?;
+        ((limit == 1 || !is_dense) && !best.orders[0].is_empty()).then_some(best)
+    }
+
+    /// What a reader needs of them, if it gets these columns. `filter` is that of its own reader.
+    fn of_reader(&mut self, (reader, filter): (&Node, &[Expr]), input: &[Expr]) -> Option<Best> {
         let (keys, best) = match &reader.step {
             Step::Stateful { spec: Operator::Rank(rank), .. } if !rank.later_wins => {
-                (rank.keys, self.of_rank(&rank.order, rank.limit, input))
+                (rank.keys, self.of_rank(&rank.order, (rank.limit, Ties::Any), input))
             }
             Step::Batch(Batch::Sort(sort)) if !sort.later_wins => {
-                (sort.keys, self.of_rank(&sort.order, sort.limit?, input))
+                (sort.keys, self.of_rank(&sort.order, (sort.limit?, Ties::Any), input))
             }
             Step::Stateful { spec: Operator::Group { spec, .. }, .. } => {
                 (spec.keys, self.of_group(&spec.calls, input))
             }
             Step::Batch(Batch::Aggregate(group)) => (group.keys, self.of_group(&group.calls, input)),
+            // An edit may change the filter after a stream's state, but not its limit.
+            Step::Stateful { spec: Operator::Over(over), .. } => {
+                (over.spec.keys, self.of_over(&over.spec, over.spec.limit?, input))
+            }
+            Step::Batch(Batch::Over(over)) => {
+                let limits =
+                    filter.iter().take_while(|one| is_safe(one)).filter_map(|one| limit_in(one, over.width));
+                (over.keys, self.of_over(over, limits.min()?, input))
+            }
             _ => return None,
         };
         best.filter(|_| !input[..keys].iter().any(|key| self.varies(key)))
@@ -141,13 +162,17 @@ impl Plan {
         let output = output.cloned().unwrap_or_else(|| Vec::from_iter(0..all.len()));
         let (reader, input) =
             self.past_calcs(at, output.into_iter().map(|at| Expr::column(at, all[at].clone())).collect())?;
+        let filter = match self.only_reader(reader).map(|next| &self.nodes[next].0.step) {
+            Some(Step::Calc { filter, .. }) => &filter[..],
+            _ => &[],
+        };
         let of_side = |side: usize| {
             let start = side * types[0].len();
             let columns = start..start + types[side].len();
             // Equal floats may differ in the sign of a zero.
             let varying = columns.clone().filter(|at| *at >= start + keys || !is_exact(&all[*at])).collect();
             let mut partners = Partners { side, columns, varying, values: Vec::new() };
-            let best = partners.of_reader(reader, &input)?;
+            let best = partners.of_reader((&self.nodes[reader].0, filter), &input)?;
             Some(Best {
                 values: Some(Arc::new(Evaluator::new(&[], partners.values, &[], &self.settings).ok()?)),
                 ..best
@@ -157,7 +182,7 @@ impl Plan {
     }
 
     /// The only reader of a node beyond projections and unions, and its input in terms of the node's `columns`.
-    fn past_calcs(&self, mut at: usize, mut columns: Vec<Expr>) -> Option<(&Node, Vec<Expr>)> {
+    fn past_calcs(&self, mut at: usize, mut columns: Vec<Expr>) -> Option<(usize, Vec<Expr>)> {
         // A pair that is left out causes no overflow, and so no dead letter.
         let overflows = |expr: &Expr| {
             only_overflows(expr)
@@ -176,7 +201,7 @@ impl Plan {
                     };
                     columns = project.iter().map(inlined).collect::<Option<_>>()?;
                 }
-                _ => return Some((&self.nodes[at].0, columns)),
+                _ => return Some((at, columns)),
             }
         }
     }

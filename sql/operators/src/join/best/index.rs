@@ -11,7 +11,7 @@ use std::ops::Range;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
 
-use super::spec::Best;
+use super::spec::{Best, Ties};
 use crate::batch::join::ordered::{Operands, bounds_of};
 use crate::rank::Orders;
 use crate::row::{Encoder, SortKey};
@@ -37,7 +37,7 @@ impl Node {
 #[derive(Clone, Copy)]
 struct Leaf {
     row: u32,
-    /// Among the rows of its group. Of two equal rows the earlier is better.
+    /// Among the rows of its group. Of two equal rows the earlier is better, unless the reader takes all ties.
     rank: u32,
 }
 
@@ -57,6 +57,7 @@ pub struct BestIndex {
     groups: Vec<Range<usize>>,
     trees: Vec<Tree>,
     pub(super) limit: usize,
+    pub(super) takes_ties: bool,
 }
 
 impl BestIndex {
@@ -79,11 +80,15 @@ impl BestIndex {
             bounds: (0..rows.len()).map(|row| bounds(row).unwrap_or_default()).collect(),
             trees: Vec::new(),
             limit: best.limit,
+            takes_ties: best.ties == Ties::All,
         };
         let tree = |order: &Vec<SortKey>| {
             let columns = Vec::from_iter(order.iter().map(|key| values.columns()[key.column].clone()));
-            let encoder =
-                if best.orders_zeros { Encoder::of_values(&columns) } else { Encoder::of_keys(&columns) };
+            let encoder = if best.ties == Ties::AnyButZeros {
+                Encoder::of_values(&columns)
+            } else {
+                Encoder::of_keys(&columns)
+            };
             index.tree(&Orders::by(&encoder, rows.len(), order), &all)
         };
         index.trees = best.orders.iter().map(tree).collect();
@@ -96,7 +101,9 @@ impl BestIndex {
         for group in &self.groups {
             let own = &mut leaves[group.clone()];
             own.sort_by(|one, other| orders.of(one.row).cmp(orders.of(other.row)));
-            own.iter_mut().zip(0..).for_each(|(leaf, rank)| leaf.rank = rank);
+            let peers =
+                own.chunk_by_mut(|one, next| self.takes_ties && orders.of(one.row) == orders.of(next.row));
+            peers.zip(0..).for_each(|(peers, rank)| peers.iter_mut().for_each(|leaf| leaf.rank = rank));
             // A missing operand is the same for all rows.
             let is_monotonic = |at: usize| {
                 own.is_sorted_by_key(|leaf| bound(leaf, at))
@@ -134,13 +141,13 @@ impl BestIndex {
             + self.trees.iter().map(of_tree).sum::<usize>()
     }
 
-    /// The rows of a group whose `low` is at most `most`, and whose `high` is at least `least`.
+    /// The rows of a group whose `low` is at most `most`, and whose `high` is at least `least`. Each comes with its rank.
     pub(super) fn candidates(
         &self,
         (order, group): (usize, u32),
         [most, least]: [i128; 2],
         frontier: &mut Frontier,
-    ) -> impl Iterator<Item = u32> {
+    ) -> impl Iterator<Item = (u32, u32)> {
         let (tree, group) = (&self.trees[order], &self.groups[group as usize]);
         let [first, last] = [group.start, group.end.saturating_sub(1)];
         frontier.clear();
@@ -150,8 +157,8 @@ impl BestIndex {
         }
         std::iter::from_fn(move || {
             loop {
-                let Reverse((_, level, at)) = frontier.pop()?;
-                let Some(below) = level.checked_sub(1) else { return Some(tree.leaves[at].row) };
+                let Reverse((rank, level, at)) = frontier.pop()?;
+                let Some(below) = level.checked_sub(1) else { return Some((tree.leaves[at].row, rank)) };
                 // A node at the edge of a group has rows of other groups too.
                 let [first, last] = [first, last].map(|leaf| leaf >> (FANOUT_BITS * below));
                 for child in first.max(at << FANOUT_BITS)..(last + 1).min((at + 1) << FANOUT_BITS) {

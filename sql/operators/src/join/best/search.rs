@@ -23,6 +23,14 @@ struct Open {
     order: usize,
     seen: usize,
     lacking: usize,
+    /// That of its last partner.
+    rank: u32,
+}
+
+impl Open {
+    fn new(index: &BestIndex, seeker: Seeker, order: usize) -> Self {
+        Open { seeker, order, seen: 0, lacking: index.limit, rank: 0 }
+    }
 }
 
 pub struct BestSearch {
@@ -33,8 +41,7 @@ pub struct BestSearch {
 
 impl BestSearch {
     pub fn new(index: &BestIndex, seekers: impl IntoIterator<Item = Seeker>) -> Self {
-        let first = |seeker| Open { seeker, order: 0, seen: 0, lacking: index.limit };
-        let mut open = Vec::from_iter(seekers.into_iter().map(first));
+        let mut open = Vec::from_iter(seekers.into_iter().map(|seeker| Open::new(index, seeker, 0)));
         open.reverse();
         BestSearch { open, frontier: Frontier::new() }
     }
@@ -43,20 +50,27 @@ impl BestSearch {
         self.open.is_empty()
     }
 
-    /// The next rows with a partner. `test` gets at most `most` pairs at a time, and only a larger limit returns more.
+    /// The next rows with a partner. `test` gets at most `most` pairs at a time, and only ties or a larger limit return more.
     pub fn step(
         &mut self,
         index: &BestIndex,
         most: usize,
         mut test: impl FnMut(&[[u32; 2]]) -> Result<BooleanBuffer>,
     ) -> Result<Vec<[u32; 2]>> {
-        let (mut pairs, mut tried) = (Vec::new(), Vec::new());
+        let (mut pairs, mut ranks, mut tried) = (Vec::new(), Vec::new(), Vec::new());
         while let Some(open) = self.open.pop_if(|open| pairs.is_empty() || pairs.len() + open.lacking <= most)
         {
             let (Seeker { row, group, limits }, start) = (open.seeker, pairs.len());
-            let wanted = open.lacking.max(GROWTH * open.seen);
+            let wanted = match open.lacking {
+                // Each tie may be a pair of the output.
+                0 => (GROWTH * open.seen).min(most),
+                lacking => (lacking + usize::from(index.takes_ties)).max(GROWTH * open.seen),
+            };
             let candidates = index.candidates((open.order, group), limits, &mut self.frontier);
-            pairs.extend(candidates.skip(open.seen).take(wanted).map(|partner| [row, partner]));
+            for (partner, rank) in candidates.skip(open.seen).take(wanted) {
+                pairs.push([row, partner]);
+                ranks.push(rank);
+            }
             tried.push((open, start..pairs.len(), wanted));
         }
         let mut holds = BooleanBufferBuilder::new(pairs.len());
@@ -65,13 +79,17 @@ impl BestSearch {
         }
         let mut found = Vec::new();
         for (mut open, own, wanted) in tried {
-            let (start, may_have_more) = (found.len(), own.len() == wanted);
-            found.extend(own.filter(|at| holds.get_bit(*at)).take(open.lacking).map(|at| pairs[at]));
-            (open.seen, open.lacking) = (open.seen + wanted, open.lacking - (found.len() - start));
-            if open.lacking == 0 && open.order + 1 < index.orders() {
-                self.open.push(Open { order: open.order + 1, seen: 0, lacking: index.limit, ..open });
-            } else if open.lacking > 0 && may_have_more {
-                self.open.push(open);
+            for at in own.clone().filter(|at| holds.get_bit(*at)) {
+                if open.lacking > 0 || ranks[at] == open.rank {
+                    found.push(pairs[at]);
+                    (open.lacking, open.rank) = (open.lacking.saturating_sub(1), ranks[at]);
+                }
+            }
+            let may_tie = || index.takes_ties && ranks[own.end - 1] == open.rank;
+            if own.len() == wanted && (open.lacking > 0 || may_tie()) {
+                self.open.push(Open { seen: open.seen + wanted, ..open });
+            } else if open.lacking == 0 && open.order + 1 < index.orders() {
+                self.open.push(Open::new(index, open.seeker, open.order + 1));
             }
         }
         Ok(found)

@@ -15,8 +15,18 @@ pub struct Best {
     /// A row needs its first `limit` partners in each order. Several orders may repeat a pair.
     pub orders: Vec<Vec<SortKey>>,
     pub limit: usize,
-    /// Whether `-0.0` is less than `0.0`, as for `MIN` and `MAX`.
-    pub orders_zeros: bool,
+    pub ties: Ties,
+}
+
+/// What the reader does with partners that are equal in an order.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Ties {
+    /// It takes any, as `ROW_NUMBER` does.
+    Any,
+    /// The same, but `-0.0` is less than `0.0`, as for `MIN` and `MAX`.
+    AnyButZeros,
+    /// It takes all that equal the last within the limit, as `RANK` does.
+    All,
 }
 
 impl Best {

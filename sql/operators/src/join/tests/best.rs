@@ -1,7 +1,7 @@
 //! Joins whose reader needs only the best partners of each row.
 
 use super::*;
-use crate::join::Best;
+use crate::join::{Best, Ties};
 use crate::row::SortKey;
 
 /// The partner has a smaller number, perhaps a larger value, and passes a test that no index knows. It counts the pairs.
@@ -16,15 +16,18 @@ pub struct Earlier {
 impl Earlier {
     /// Each order is a column, and whether it descends.
     pub fn new(side: usize, inequalities: usize, orders: &[(usize, bool)], limit: usize) -> Arc<Self> {
+        Self::with_ties(side, inequalities, orders, (limit, Ties::Any))
+    }
+
+    fn with_ties(
+        side: usize,
+        inequalities: usize,
+        orders: &[(usize, bool)],
+        (limit, ties): (usize, Ties),
+    ) -> Arc<Self> {
         let order =
             |&(column, descending): &(usize, bool)| vec![SortKey { column, descending, nulls_first: false }];
-        let best = Best {
-            side,
-            values: None,
-            orders: orders.iter().map(order).collect(),
-            limit,
-            orders_zeros: false,
-        };
+        let best = Best { side, values: None, orders: orders.iter().map(order).collect(), limit, ties };
         Arc::new(Earlier { best, inequalities, tested: 0.into() })
     }
 
@@ -32,7 +35,8 @@ impl Earlier {
         let random = &mut Random(seed);
         let orders =
             Vec::from_iter((0..=random.below(4) / 3).map(|_| (1 + random.below(2), random.below(2) == 0)));
-        Self::new(random.below(2), random.below(3), &orders, [1, 1, 2, 5][random.below(4)])
+        let ties = [Ties::Any, Ties::Any, Ties::All][random.below(3)];
+        Self::with_ties(random.below(2), random.below(3), &orders, ([1, 1, 2, 5][random.below(4)], ties))
     }
 
     fn holds(&self, own: &Row, partner: &Row) -> bool {
@@ -42,7 +46,7 @@ impl Earlier {
 
     /// Each row of the seeking side is unique. `emitted` has pairs, whose partner may be missing.
     pub fn check(&self, sides: &[Vec<Row>; 2], is_outer: bool, emitted: &Table) {
-        let Best { side, orders, limit, .. } = &self.best;
+        let Best { side, orders, limit, ties, .. } = &self.best;
         let mut left_over = emitted.0.clone();
         for own in &sides[1 - side] {
             let mut take = |partner: String| {
@@ -67,7 +71,9 @@ impl Earlier {
                         rows.map(|(row, _)| if key.descending { -row[key.column] } else { row[key.column] }),
                     );
                     values.sort();
-                    values.truncate(*limit);
+                    let last = values.get(limit - 1).copied().filter(|_| *ties == Ties::All);
+                    values
+                        .truncate(last.map_or(*limit, |last| values.partition_point(|value| *value <= last)));
                     values
                 };
                 assert_eq!(first(1), first(0), "{own:?} {self:?}");
