@@ -224,7 +224,7 @@ class Instance:
                 self.target = copy.copy(self.target)
             self.target.open(context)
         if isinstance(self.target, OverSeries):
-            self.target.floats = tuple(at for at, one in enumerate(parameters) if one.kind == "Float")
+            self.target.kinds = tuple(one.kind for one in parameters)
         self.function: Any = getattr(self.target, "eval", self.target)
         self.vectorized = None if found.style == "general" else Vectorized(self.function, found.style, result, parameters)
         self.options = context.parameters

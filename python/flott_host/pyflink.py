@@ -334,8 +334,8 @@ class Emitting(Wrapping):
 class OverSeries(Wrapping):
     """An aggregate of pandas. It keeps all rows of its group, as in PyFlink."""
 
-    # The positions of the arguments of type FLOAT.
-    floats: tuple[int, ...] = ()
+    # The kind of each argument's type.
+    kinds: tuple[str, ...] = ()
 
     def create_accumulator(self) -> list[Any]:
         return []
@@ -350,19 +350,19 @@ class OverSeries(Wrapping):
     def merge(self, rows: list[Any], others: Iterable[list[Any]]) -> None:
         rows.extend(row for other in others for row in other)
 
-    def series(self, column: tuple[Any, ...]) -> Any:
-        return import_module("pandas").Series(column)
+    def series(self, column: tuple[Any, ...], kind: str) -> Any:
+        # Of NULLs alone, pandas would make a series of objects.
+        has_floats = kind == "Double" or kind.endswith("Int") and None in column
+        return import_module("pandas").Series(column, dtype="float32" if kind == "Float" else "float64" if has_floats else None)
 
     def get_value(self, rows: list[Any]) -> Any:
         if not rows:
             raise Refusal("an aggregate of pandas over no rows is not supported; group by a key, or write an AggregateFunction")
         pandas = import_module("pandas")
         columns = [
-            pandas.DataFrame([row.as_dict() for row in column]) if isinstance(column[0], Row) else self.series(column)
-            for column in zip(*rows)
+            pandas.DataFrame([row.as_dict() for row in column]) if isinstance(column[0], Row) else self.series(column, kind)
+            for column, kind in zip(zip(*rows), self.kinds)
         ]
-        for at in self.floats:
-            columns[at] = columns[at].astype("float32")
         if isinstance(self.function, AggregateFunction):
             own: Any = self.function
             own.accumulate(accumulator := own.create_accumulator(), *columns)
@@ -381,9 +381,9 @@ class OverSeries(Wrapping):
 class OverExactSeries(OverSeries):
     """That of `flott.udaf`. Integers beside a null do not become floats, and no rows give NULL."""
 
-    def series(self, column: tuple[Any, ...]) -> Any:
-        has_gaps = set(map(type, column)) == {int, type(None)}
-        return import_module("pandas").Series(list(column), dtype="Int64" if has_gaps else None)
+    def series(self, column: tuple[Any, ...], kind: str) -> Any:
+        has_gaps = kind.endswith("Int") and None in column
+        return import_module("pandas").Series(list(column), dtype="Int64") if has_gaps else super().series(column, kind)
 
     def get_value(self, rows: list[Any]) -> Any:
         return super().get_value(rows) if rows else None

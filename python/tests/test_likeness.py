@@ -1,5 +1,6 @@
 """Corners in which a job must give what PyFlink 2.3 gives."""
 
+import asyncio
 import copy
 import enum
 import operator
@@ -22,7 +23,7 @@ from flott import datastream as ds
 from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS, PagedMap
-from flott.tableapi import ChangelogMode, EnvironmentSettings, Schema, StreamTableEnvironment, TableEnvironment, col, lit
+from flott.tableapi import ChangelogMode, EnvironmentSettings, Over, Schema, StreamTableEnvironment, TableEnvironment, col, lit
 from flott.tableapi.expressions import FUNCTIONS
 from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf, udf
 
@@ -743,3 +744,42 @@ def test_rows_of_expressions_and_calls_with_keywords(batch):
     assert rows_of(table.select(col("n").sum0.distinct)) == [(2,)]
     with pytest.raises(NotImplementedError, match="an interval of anything but"):
         _ = col("n").days
+
+
+def test_a_window_whose_result_is_none_emits_nothing_and_a_timeout_of_zero_is_none(env):
+    class Several(ds.AggregateFunction):
+        def create_accumulator(self):
+            return 0
+
+        def add(self, value, count):
+            return count + 1
+
+        def get_result(self, count):
+            return count if count > 1 else None
+
+    class Slow(ds.AsyncFunction):
+        async def async_invoke(self, value):
+            await asyncio.sleep(0.05)
+            return [value]
+
+        def timeout(self, value):
+            return ["timeout"]
+
+    keyed = timed(env.from_collection([("a", 1), ("a", 20), ("a", 21)])).key_by(lambda row: row[0])
+    assert collected(
+        counts=keyed.window(ds.TumblingEventTimeWindows.of(ds.Time.milliseconds(10))).aggregate(Several()),
+        calls=ds.AsyncDataStream.ordered_wait(env.from_collection([1]), Slow(), ds.Time.milliseconds(0), 10),
+    ) == {"counts": [2], "calls": [1]}
+
+
+def test_a_group_of_nulls_is_a_series_of_floats_and_sum0_takes_a_window(batch):
+    table = batch.from_elements([("a", 1.0, 1), ("b", None, None)], ["k", "x", "n"])
+    gaps = udaf(lambda x, n: int(numpy.isnan(x).sum() + numpy.isnan(n).sum()), result_type="INT", func_type="pandas")
+    assert sorted(rows_of(table.group_by(col("k")).select(col("k"), gaps(col("x"), col("n"))))) == [("a", 0), ("b", 2)]
+    window = Over.order_by(col("k").desc).preceding(FUNCTIONS["UNBOUNDED_ROW"]).alias("w")
+    assert sorted(rows_of(table.over_window(window).select(col("k"), col("n").sum0.over(col("w"))))) == [("a", 1), ("b", 0)]
+
+
+def test_own_merging_of_sessions_is_refused():
+    with pytest.raises(NotImplementedError, match="merge_windows"):
+        type("Own", (ds.EventTimeSessionWindows,), {"merge_windows": print})

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ..stage.pickles import key_bytes
-from .common import Length, milliseconds
+from .common import Length, Unsupported, milliseconds
 from .descriptors import ValueStateDescriptor
 from .functions import Subscriptable
 from .triggers import CountTrigger, EventTimeTrigger, NeverTrigger, ProcessingTimeTrigger, PurgingTrigger, Trigger
@@ -60,6 +60,10 @@ class CountWindow(Window):
 
 @dataclass(frozen=True)
 class GlobalWindow(Window):
+    @staticmethod
+    def get() -> GlobalWindow:
+        return GlobalWindow()
+
     def namespace(self) -> bytes:
         return SPAN.pack(b"G", 0, 0)
 
@@ -130,6 +134,10 @@ class TumblingEventTimeWindows(TumblingProcessingTimeWindows):
 
 
 class SessionWindows(WindowAssigner):
+    def __init_subclass__(cls) -> None:
+        if hasattr(cls, "merge_windows"):
+            raise Unsupported(f"{cls.__name__}.merge_windows is not supported; sessions merge if they overlap")
+
     def __init__(self, gap: Any) -> None:
         """A length, or what extracts one from a row."""
         self.gap = gap

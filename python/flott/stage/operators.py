@@ -247,6 +247,8 @@ class AsyncCalls(Operator):
 
         async def call(row: tuple[int | None, Any]) -> Any:
             attempts = asyncio.ensure_future(attempt_all(row[1]))
+            if self.timeout_ms <= 0:
+                return await attempts
             if await ends_within(attempts, self.timeout_ms / 1000):
                 return attempts.result()
             if not hasattr(self.function, "timeout"):

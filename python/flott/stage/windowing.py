@@ -218,8 +218,8 @@ class Windowing:
         return whole, home
 
     def react(self, result: TriggerResult, window: Window, home: bytes) -> None:
-        if result.is_fire() and (CONTENTS, home) in self.store.record:
-            self.emit(window, self.contents(home).get())
+        if result.is_fire() and (CONTENTS, home) in self.store.record and (contents := self.contents(home).get()) is not None:
+            self.emit(window, contents)
         if result.is_purge():
             clear(self.store, (CONTENTS, home))
 

@@ -136,7 +136,9 @@ class Expression(Refusing):
         return Expression(re.sub(r"^(COALESCE\()?[^(]*\(", r"\g<0>DISTINCT ", self._sql))
 
     def over(self, alias: Expression) -> Expression:
-        return Expression(f"{self._sql} OVER {OF_WINDOW}{alias._sql}{OF_WINDOW}OVER")
+        # The window of `sum0` belongs to its sum.
+        call, rest = (self._sql.removesuffix(", 0)"), ", 0)") if self._sql.startswith("COALESCE(SUM(") else (self._sql, "")
+        return Expression(f"{call} OVER {OF_WINDOW}{alias._sql}{OF_WINDOW}OVER{rest}")
 
     def in_(self, *elements: Any) -> Expression:
         table = getattr(elements[0], "_view", None)
