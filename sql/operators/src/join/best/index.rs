@@ -1,8 +1,8 @@
 //! Lists the rows of a key that the inequalities of a join allow, best first.
 //!
-//! Each order has a tree. A node has the least `low`, the greatest `high` and the best rank of its rows, and a search opens
-//! the node with the best rank next. Such bounds are exact for two values, and rows have up to three. So leaves are sorted by
-//! rank if that also sorts one operand, and otherwise by `low`.
+//! Each order has a tree. A node has the least `low`, the greatest `high` and the best rank of its rows, and a search skips
+//! the nodes that do not fit. Such bounds are exact for two values, and rows have up to three. So leaves are sorted by rank if
+//! that also sorts one operand. Otherwise they are sorted by `low`, and a search opens the node with the best rank next.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -26,6 +26,10 @@ struct Node {
 }
 
 impl Node {
+    fn fits(&self, [most, least]: [i128; 2]) -> bool {
+        self.bounds[0] <= most && self.bounds[1] >= least
+    }
+
     fn of(children: impl Iterator<Item = Node>) -> Self {
         children.fold(Node { bounds: [i128::MAX, i128::MIN], rank: u32::MAX }, |all, one| Node {
             bounds: [all.bounds[0].min(one.bounds[0]), all.bounds[1].max(one.bounds[1])],
@@ -35,16 +39,18 @@ impl Node {
 }
 
 #[derive(Clone, Copy)]
-struct Leaf {
-    row: u32,
+pub(super) struct Leaf {
+    pub row: u32,
     /// Among the rows of its group. Of two equal rows the earlier is better, unless the reader takes all ties.
-    rank: u32,
+    pub rank: u32,
 }
 
 struct Tree {
     leaves: Vec<Leaf>,
     /// From the parents of the leaves to the root.
     levels: Vec<Vec<Node>>,
+    /// For each group, whether its leaves are sorted by rank.
+    is_ranked: Vec<bool>,
 }
 
 /// The nodes that a search has yet to open: rank, level and position.
@@ -98,6 +104,7 @@ impl BestIndex {
     fn tree(&self, orders: &Orders, rows: &[u32]) -> Tree {
         let mut leaves = Vec::from_iter(rows.iter().map(|&row| Leaf { row, rank: 0 }));
         let bound = |leaf: &Leaf, at: usize| self.bounds[leaf.row as usize][at];
+        let mut is_ranked = Vec::with_capacity(self.groups.len());
         for group in &self.groups {
             let own = &mut leaves[group.clone()];
             own.sort_by(|one, other| orders.of(one.row).cmp(orders.of(other.row)));
@@ -109,7 +116,9 @@ impl BestIndex {
                 own.is_sorted_by_key(|leaf| bound(leaf, at))
                     || own.is_sorted_by_key(|leaf| Reverse(bound(leaf, at)))
             };
-            if !is_monotonic(0) && !is_monotonic(1) {
+            let stays = is_monotonic(0) || is_monotonic(1);
+            is_ranked.push(stays);
+            if !stays {
                 own.sort_by_cached_key(|leaf| bound(leaf, 0));
             }
         }
@@ -120,7 +129,7 @@ impl BestIndex {
                 level.chunks(1 << FANOUT_BITS).map(|children| Node::of(children.iter().copied())).collect(),
             );
         }
-        Tree { leaves, levels }
+        Tree { leaves, levels, is_ranked }
     }
 
     fn node_of(&self, Leaf { row, rank }: Leaf) -> Node {
@@ -134,6 +143,7 @@ impl BestIndex {
     pub fn bytes(&self) -> usize {
         let of_tree = |tree: &Tree| {
             size_of_val(&tree.leaves[..])
+                + tree.is_ranked.len()
                 + tree.levels.iter().map(|level| size_of_val(&level[..])).sum::<usize>()
         };
         size_of_val(&self.bounds[..])
@@ -141,14 +151,48 @@ impl BestIndex {
             + self.trees.iter().map(of_tree).sum::<usize>()
     }
 
-    /// The rows of a group whose `low` is at most `most`, and whose `high` is at least `least`. Each comes with its rank.
-    pub(super) fn candidates(
+    /// The leaves are level 0.
+    fn node(&self, tree: &Tree, level: usize, at: usize) -> Node {
+        level.checked_sub(1).map_or_else(|| self.node_of(tree.leaves[at]), |level| tree.levels[level][at])
+    }
+
+    pub(super) fn leaves_of(&self, group: u32) -> Range<usize> {
+        self.groups[group as usize].clone()
+    }
+
+    /// Whether [`Self::next`] gives the rows of a group best first.
+    pub(super) fn is_ranked(&self, order: usize, group: u32) -> bool {
+        self.trees[order].is_ranked[group as usize]
+    }
+
+    /// Takes the next leaf of `rest` that fits the limits.
+    pub(super) fn next(&self, order: usize, rest: &mut Range<usize>, limits: [i128; 2]) -> Option<Leaf> {
+        let (tree, mut level, mut at) = (&self.trees[order], 0, rest.start);
+        while at << (FANOUT_BITS * level) < rest.end {
+            if !self.node(tree, level, at).fits(limits) {
+                at += 1;
+                while at.trailing_zeros() as usize >= FANOUT_BITS && level < tree.levels.len() {
+                    (level, at) = (level + 1, at >> FANOUT_BITS);
+                }
+            } else if level > 0 {
+                (level, at) = (level - 1, at << FANOUT_BITS);
+            } else {
+                rest.start = at + 1;
+                return Some(tree.leaves[at]);
+            }
+        }
+        rest.start = rest.end;
+        None
+    }
+
+    /// The leaves of any group that fit the limits, best first.
+    pub(super) fn best_first(
         &self,
         (order, group): (usize, u32),
-        [most, least]: [i128; 2],
+        limits: [i128; 2],
         frontier: &mut Frontier,
-    ) -> impl Iterator<Item = (u32, u32)> {
-        let (tree, group) = (&self.trees[order], &self.groups[group as usize]);
+    ) -> impl Iterator<Item = Leaf> {
+        let (tree, group) = (&self.trees[order], self.leaves_of(group));
         let [first, last] = [group.start, group.end.saturating_sub(1)];
         frontier.clear();
         if !group.is_empty() {
@@ -157,17 +201,14 @@ impl BestIndex {
         }
         std::iter::from_fn(move || {
             loop {
-                let Reverse((rank, level, at)) = frontier.pop()?;
-                let Some(below) = level.checked_sub(1) else { return Some((tree.leaves[at].row, rank)) };
+                let Reverse((_, level, at)) = frontier.pop()?;
+                let Some(below) = level.checked_sub(1) else { return Some(tree.leaves[at]) };
                 // A node at the edge of a group has rows of other groups too.
                 let [first, last] = [first, last].map(|leaf| leaf >> (FANOUT_BITS * below));
                 for child in first.max(at << FANOUT_BITS)..(last + 1).min((at + 1) << FANOUT_BITS) {
-                    let Node { bounds: [low, high], rank } = match below {
-                        0 => self.node_of(tree.leaves[child]),
-                        _ => tree.levels[below - 1][child],
-                    };
-                    if low <= most && high >= least {
-                        frontier.push(Reverse((rank, below, child)));
+                    let node = self.node(tree, below, child);
+                    if node.fits(limits) {
+                        frontier.push(Reverse((node.rank, below, child)));
                     }
                 }
             }

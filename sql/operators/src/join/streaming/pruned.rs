@@ -41,14 +41,14 @@ impl Joining {
 
     /// Gives a meeting its next runs.
     pub(super) fn start(&mut self, meeting: &mut Meeting, stored: &Stored, mut runs: Vec<Run>) -> Result<()> {
+        if self.has_partners(meeting.side) {
+            // A round waits for half as many rows, and more than a batch would be joined in parts.
+            let pairs: usize = runs.iter().map(|run| run.candidates.len()).sum();
+            self.rounds.evaluated = (self.rounds.evaluated + pairs).min(2 * BATCH_ROWS);
+        }
         if let Some((best, condition)) = self.spec.pruning() {
             meeting.pruning =
                 Pruning::of((best, &**condition), (meeting.side, &meeting.batch), stored, &mut runs)?;
-        }
-        if self.has_partners(meeting.side) {
-            // A round waits for half as many rows, and more than a batch would be joined in parts.
-            let met = stored.columns.first().map_or(0, |column| column.len());
-            self.rounds.evaluated = (self.rounds.evaluated + met).min(2 * BATCH_ROWS);
         }
         meeting.start(runs);
         Ok(())

@@ -142,12 +142,12 @@ fn each_row_gets_its_best_partners_in_any_order_of_arrival() {
                 table.apply(&driven.push(side, &inserts(batch)));
                 live[side].extend(batch);
             }
-            if random.below(30) == 0 {
+            if random.below(30) == 0 || live == all {
+                table.apply(&driven.signal(Signal::Watermark(MAX_WATERMARK)));
                 on.check(&live, is_outer, &table);
                 driven.restore();
             }
         }
-        on.check(&live, is_outer, &table);
     }
 }
 
