@@ -330,7 +330,8 @@ class TableEnvironment(Refusing):
         return self._with_schema(Table(self, stored.query), schema)
 
     def _from_expressions(self, rows: Sequence[Expression], schema: Any) -> Table:
-        table = Table(self, f"SELECT * FROM (VALUES {', '.join(row._sql if row._sql.startswith('ROW(') else f'ROW({row})' for row in rows)})")
+        values = ", ".join(row._sql if row._sql.startswith("ROW(") else f"ROW({row})" for row in rows)
+        table = Table(self, f"SELECT * FROM (VALUES {values})")
         return self._with_schema(table.alias(*(f"f{at}" for at in range(len(table._names())))), schema)
 
     def _with_schema(self, table: Table, schema: Any) -> Table:
