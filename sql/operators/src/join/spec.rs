@@ -43,7 +43,7 @@ pub struct StreamingJoin {
     pub null_tested: Option<usize>,
     /// The partners that the reader needs, if it [may prune](Self::may_prune). It is set for each start.
     #[serde(skip)]
-    pub best: Option<Best>,
+    pub best: Option<Box<Best>>,
     /// Makes a left join a semi join. Its right input has only inserts, and the retractions of its left one do not vary.
     /// An interval join can only be `Unmatched`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -101,7 +101,7 @@ impl StreamingJoin {
 
     pub(super) fn pruning(&self) -> Option<(&Best, &Arc<dyn Condition>)> {
         self.best
-            .as_ref()
+            .as_deref()
             .zip(self.shape.condition.as_ref())
             .filter(|(_, condition)| Best::serves(&***condition))
     }

@@ -12,6 +12,7 @@ use flott_table::join::{Best, Ties};
 use flott_table::over::{Analytic, Extent, Frame, Over};
 use flott_table::row::SortKey;
 
+use super::contenders::top_of;
 use super::node::{Node, Step};
 use super::operator::Operator;
 use super::plan::Plan;
@@ -115,11 +116,8 @@ impl Partners {
     /// What a reader needs of them, if it gets these columns. `filter` is that of its own reader.
     fn of_reader(&mut self, (reader, filter): (&Node, &[Expr]), input: &[Expr]) -> Option<Best> {
         let (keys, best) = match &reader.step {
-            Step::Stateful { spec: Operator::Rank(rank), .. } if !rank.later_wins => {
-                (rank.keys, self.of_rank(&rank.order, (rank.limit, Ties::Any), input))
-            }
-            Step::Batch(Batch::Sort(sort)) if !sort.later_wins => {
-                (sort.keys, self.of_rank(&sort.order, (sort.limit?, Ties::Any), input))
+            step if let Some((keys, order, false, limit)) = top_of(step) => {
+                (keys, self.of_rank(order, (limit, Ties::Any), input))
             }
             Step::Stateful { spec: Operator::Group { spec, .. }, .. } => {
                 (spec.keys, self.of_group(&spec.calls, input))

@@ -15,6 +15,17 @@ use crate::exprs::ExprExt;
 /// With fewer windows for each row, copying it costs about as much as sorting its batch.
 const COPIES_MIN: i64 = 10;
 
+/// Of a top-N: the number of its keys, its order, whether the later of two equal rows wins, and its limit.
+pub(super) fn top_of(step: &Step) -> Option<(usize, &[SortKey], bool, usize)> {
+    match step {
+        Step::Stateful { spec: Operator::Rank(rank), .. } if rank.limit < usize::MAX => {
+            Some((rank.keys, &rank.order, rank.later_wins, rank.limit))
+        }
+        Step::Batch(Batch::Sort(sort)) => Some((sort.keys, &sort.order, sort.later_wins, sort.limit?)),
+        _ => None,
+    }
+}
+
 impl Plan {
     pub(super) fn only_reader(&self, at: usize) -> Option<usize> {
         let mut readers = (at..self.nodes.len()).filter(|reader| self.nodes[*reader].1.contains(&at));
@@ -34,13 +45,7 @@ impl Plan {
             origins = project.iter().map(|expr| origins[expr.as_column()?]).collect();
             reader = self.only_reader(reader)?;
         }
-        let (keys, order, later_wins, limit) = match &self.nodes[reader].0.step {
-            Step::Stateful { spec: Operator::Rank(rank), .. } if rank.limit < usize::MAX => {
-                (rank.keys, &rank.order, rank.later_wins, rank.limit)
-            }
-            Step::Batch(Batch::Sort(sort)) => (sort.keys, &sort.order, sort.later_wins, sort.limit?),
-            _ => return None,
-        };
+        let (keys, order, later_wins, limit) = top_of(&self.nodes[reader].0.step)?;
         // The window's columns follow those of the input, and tell no rows of one window apart.
         let is_own = |column: &usize| *column < self.nodes[inputs[0]].0.types.len();
         let keys: Option<Vec<usize>> = origins[..keys].iter().copied().collect();

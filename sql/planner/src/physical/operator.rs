@@ -129,7 +129,7 @@ impl Operator {
         let mut operator = self.clone();
         if let Operator::Join { spec, .. } = &mut operator {
             (spec.deferral, spec.has_shortest_ttl, spec.null_tested, spec.best) =
-                (deferral, has_shortest_ttl, null_tested, best);
+                (deferral, has_shortest_ttl, null_tested, best.map(Box::new));
         }
         operator
     }

@@ -122,7 +122,9 @@ impl Table {
         let Groups::Many { ranges, rows } = &mut self.groups else { return };
         let operands = || output.operands(self.side, (&self.columns, self.rows), self.side);
         if let Some(best) = output.best.as_ref().filter(|best| best.side == self.side)
-            && ranges.iter().any(|[start, end]| end - start >= GROUP_ROWS_MIN.max(2 * best.limit as u32))
+            && ranges.iter().any(|[start, end]| {
+                end - start >= GROUP_ROWS_MIN.max(2 * best.limit as u32) * best.orders.len() as u32
+            })
             && let Ok(table) = ChangeBatch::new(self.rows, self.columns.clone())
             && let groups =
                 ranges.iter().map(|[start, end]| rows[*start as usize..*end as usize].iter().copied())

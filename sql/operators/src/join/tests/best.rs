@@ -110,7 +110,7 @@ impl Condition for Earlier {
 
 fn pruned(on: &Arc<Earlier>, is_outer: bool) -> StreamingJoin {
     let mut spec = join([0, 1].map(|side| is_outer && side != on.best.side), [false; 2], None);
-    (spec.shape.condition, spec.best) = (Some(on.clone() as _), Some(on.best.clone()));
+    (spec.shape.condition, spec.best) = (Some(on.clone() as _), Some(on.best.clone().into()));
     spec
 }
 
