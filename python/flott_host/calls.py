@@ -243,7 +243,7 @@ class Instance:
 
     def note_literals(self, positions: list[int]) -> None:
         """As in PyFlink, a function of pandas gets a literal as one value. It needs a series for the number of its rows."""
-        # A function from a file has got series since release 0.1.2.
+        # A function that CREATE FUNCTION loads from a file gets only series.
         is_of_program = not self.has_positional_rows
         if self.vectorized and self.vectorized.pd and is_of_program and len(positions) < len(self.parameters):
             self.vectorized.scalars = [at for at in positions if not self.parameters[at].children]
