@@ -142,7 +142,7 @@ def test_a_length_by_keyword():
         (lambda: avro(either=["int", "string"]), "an Avro union"),
         (lambda: CsvSchema().add_array_column("a", ";").add_array_column("b", " "), "several separators"),
         (lambda: CsvTableSource("in.csv", ["n"], ["INT"], lenient=True), "this lenient"),
-        (lambda: col("s").substring(length=1, begin_index=2), "substring with the keywords"),
+        (lambda: col("s").lpad(pad="x", length=2), "lpad with the keywords"),
     ],
 )
 def test_what_would_give_other_rows_is_refused(call, words):
