@@ -80,8 +80,8 @@ struct Joining {
     partners: [Partners; 2],
     searches: [Option<Search>; 2],
     kept: Option<Kept>,
-    /// Holds new partners while each batch of them meets many rows.
-    rounds: Rounds,
+    /// Holds the rows of a side while each batch of them meets many.
+    rounds: [Rounds; 2],
     interval: Option<Interval>,
     null_test: Option<NullTest>,
     /// Snapshots of regular joins have these tables too, though empty.
@@ -132,7 +132,7 @@ impl Spec for StreamingJoin {
             searches: [0, 1].map(|at| spec.search(ctx, at)),
             kept: (spec.pruning().filter(|(best, _)| ttl.of(best.side).is_none()))
                 .map(|(best, condition)| Kept::new(ctx, (best, condition), spec.partners(best.side))),
-            rounds: Rounds::default(),
+            rounds: Default::default(),
             spec,
             null_test,
             interval: self.expiry.map(|expiry| Interval::open(ctx, shape, expiry)).transpose()?,
@@ -533,7 +533,8 @@ impl Stateful for Joining {
 
     fn release(&mut self) -> Result<bool> {
         let [left, right] = self.deferred.each_mut().map(Deferred::release);
-        Ok(self.rounds.hasten() || left || right || self.current.is_some() || self.waiting.is_some())
+        let is_held = self.rounds.each_mut().map(Rounds::hasten) != [false; 2];
+        Ok(is_held || left || right || self.current.is_some() || self.waiting.is_some())
     }
 
     fn next_deadline_ms(&self) -> i64 {
@@ -543,7 +544,7 @@ impl Stateful for Joining {
                 .deferred
                 .iter()
                 .map(Deferred::due_ms)
-                .chain(self.rounds.due_ms())
+                .chain(self.rounds.iter().filter_map(Rounds::due_ms))
                 .fold(i64::MAX, i64::min),
         }
     }

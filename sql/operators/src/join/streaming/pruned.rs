@@ -16,37 +16,38 @@ impl Joining {
         self.spec.pruning().is_some_and(|(best, _)| best.side == side)
     }
 
-    /// Backpressure shrinks batches, and a row that is alone in its batch is the best of every stored row that it meets.
+    /// Backpressure shrinks batches. A row that is alone in its batch is the best of every stored row that it meets, or reads all its
+    /// partners unless they are kept.
     pub(super) fn unless_held(&mut self, side: usize, batch: ChangeBatch) -> Option<ChangeBatch> {
-        if !self.has_partners(side) {
+        if self.spec.pruning().is_none() {
             return Some(batch);
         }
-        if self.rounds.hold(batch, &self.ctx) {
-            self.rounds.hasten();
+        if self.rounds[side].hold(batch, &self.ctx) {
+            self.rounds[side].hasten();
         }
         None
     }
 
-    /// Makes the held partners the next input, if they are due.
+    /// Makes held rows the next input, if they are due. Partners go first, so that fewer results are revised.
     pub(super) fn begin_round(&mut self) -> Result<()> {
+        let Some(best) = self.spec.best.as_ref().filter(|_| self.waiting.is_none()) else { return Ok(()) };
         let now_ms = self.ctx.task.now_ms();
-        let is_due = self.waiting.is_none() && self.rounds.due_ms().is_some_and(|due_ms| due_ms <= now_ms);
-        if let Some(best) = self.spec.best.as_ref().filter(|_| is_due) {
-            let mut held = self.rounds.begin(now_ms);
+        let is_due = |side: &usize| self.rounds[*side].due_ms().is_some_and(|due_ms| due_ms <= now_ms);
+        if let Some(side) = [best.side, 1 - best.side].into_iter().find(is_due) {
+            let mut held = self.rounds[side].begin(now_ms);
             let batch = if held.len() > 1 { Some(ChangeBatch::concat(&held)?) } else { held.pop() };
-            self.waiting = batch.map(|batch| (best.side, batch));
+            self.waiting = batch.map(|batch| (side, batch));
         }
         Ok(())
     }
 
     /// Gives a meeting its next runs.
     pub(super) fn start(&mut self, meeting: &mut Meeting, stored: &Stored, mut runs: Vec<Run>) -> Result<()> {
-        if self.has_partners(meeting.side) {
+        if let Some((best, condition)) = self.spec.pruning() {
             // A round waits for half as many rows, and more than a batch would be joined in parts.
             let pairs: usize = runs.iter().map(|run| run.candidates.len()).sum();
-            self.rounds.evaluated = (self.rounds.evaluated + pairs).min(2 * BATCH_ROWS);
-        }
-        if let Some((best, condition)) = self.spec.pruning() {
+            let evaluated = &mut self.rounds[meeting.side].evaluated;
+            *evaluated = (*evaluated + pairs).min(2 * BATCH_ROWS);
             meeting.pruning =
                 Pruning::of((best, &**condition), (meeting.side, &meeting.batch), stored, &mut runs)?;
         }
@@ -77,9 +78,7 @@ impl Joining {
     /// Call it before a batch is stored.
     pub(super) fn keep(&mut self, (side, batch): (usize, &ChangeBatch), slots: &[u32]) -> Result<()> {
         let has_partners = self.has_partners(side);
-        if has_partners {
-            self.rounds.end(self.ctx.task.now_ms());
-        }
+        self.rounds[side].end(self.ctx.task.now_ms());
         let Some(kept) = &mut self.kept else { return Ok(()) };
         if has_partners {
             let keys = self.sides[side].keys();

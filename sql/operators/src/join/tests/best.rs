@@ -177,3 +177,17 @@ fn a_row_of_a_hot_key_meets_few_partners() {
         assert!(tested < 30 * rows.len(), "{order:?} {first} {tested}");
     }
 }
+
+#[test]
+fn rows_whose_partners_are_not_kept_wait_for_each_other() {
+    let on = Earlier::new(1, 1, &[(1, true)], 1);
+    // Partners that expire are not kept, as are those past the budget.
+    let mut driven = Driven::new(pruned(&on, false), BACKENDS[0], Ttl([900; 2]));
+    let sides = [2000..2040, 0..1200].map(|numbers| Vec::from_iter(numbers.map(|at| [1, at, at])));
+    let (mut table, mut emitted) = (Table::default(), driven.push(1, &inserts(&sides[1])));
+    sides[0].chunks(1).for_each(|row| emitted.extend(driven.push(0, &inserts(row))));
+    emitted.extend(driven.signal(Signal::Watermark(MAX_WATERMARK)));
+    table.apply(&emitted);
+    on.check(&sides, false, &table);
+    assert!(emitted.len() < 10 * sides[1].len(), "{}", emitted.len());
+}
