@@ -8,9 +8,12 @@ mod kept;
 mod pruning;
 mod search;
 mod spec;
+mod spilled;
+mod visit;
 
 pub(crate) use index::BestIndex;
 pub(super) use kept::Kept;
 pub(super) use pruning::Pruning;
 pub(crate) use search::{BestSearch, Seeker};
 pub use spec::{Best, Ties};
+pub(super) use visit::Visit;

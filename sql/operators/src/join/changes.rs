@@ -39,6 +39,13 @@ pub struct Run {
     pub is_last: bool,
 }
 
+impl Run {
+    /// For a new row and one stored row.
+    pub fn of_pair([new, stored]: [u32; 2]) -> Self {
+        Run { change: Change { old: PADDING, new }, candidates: stored..stored + 1, is_last: false }
+    }
+}
+
 /// Whether a row retracts and the next one adds.
 #[inline]
 pub fn starts_update(batch: &ChangeBatch, row: usize) -> bool {

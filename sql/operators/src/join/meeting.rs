@@ -107,12 +107,7 @@ impl Meeting {
         let pairs = pruning
             .step(|pairs| condition.test(&gather(self.side, &self.batch, stored, pairs, reads)?, now_ms))?;
         self.pruning.take_if(|pruning| pruning.is_done());
-        let run = |[new, other]: [u32; 2]| Run {
-            change: Change { old: PADDING, new },
-            candidates: other..other + 1,
-            is_last: false,
-        };
-        let later = std::mem::replace(&mut self.runs, pairs.into_iter().map(run).collect());
+        let later = std::mem::replace(&mut self.runs, pairs.into_iter().map(Run::of_pair).collect());
         while self.step_runs(shape, stored, now_ms, out)? {}
         self.start(later);
         Ok(true)

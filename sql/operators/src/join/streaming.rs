@@ -13,7 +13,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::element::MAX_WATERMARK;
 use flott_schema::{Error, Result};
 
-use super::best::{Kept, Pruning};
+use super::best::{Kept, Visit};
 use super::changes::{Change, Run, cancel, changes, starts_update};
 use super::deferred::{Deferral, Deferred};
 use super::extremes;
@@ -63,8 +63,8 @@ struct Part {
     stored: Stored,
     /// Stored rows that are not decoded yet, with the slot of their key and the changes that meet them.
     later: VecDeque<(u32, Place, Reach, Vec<Change>)>,
-    /// The searches among kept rows that are still to come.
-    kept: Vec<(Stored, Pruning)>,
+    /// The search among kept rows.
+    kept: Visit,
     /// Of each row, once a search has needed them.
     limits: RowLimits,
     /// The changes in `later` or `kept`, which can only be padded after those.
@@ -259,7 +259,7 @@ impl Joining {
             amended = Some([&renewing[..], &changes].concat());
         }
         let kept_rows = self.take_kept((side, &slots), &mut probed)?;
-        let kept = self.kept.as_mut().map_or(Ok(Vec::new()), |kept| kept.searches(&batch, &kept_rows))?;
+        let kept = self.kept.as_mut().map_or(Ok(Visit::default()), |kept| kept.visit(&batch, &kept_rows))?;
         let (spec, (own, other)) = (&self.spec, own_and_other(&mut self.sides, side));
         let (keys, partners) = (own.keys(), &mut self.partners[1 - side]);
         // For each slot, its candidates, and its positions in `later` if it has more.
@@ -338,9 +338,11 @@ impl Joining {
         let (own, other) = own_and_other(&mut self.sides, part.meeting.side);
         let (partners, mut runs) = (&mut self.partners[1 - part.meeting.side], Vec::new());
         partners.store_matches(other, &part.stored.matches)?;
-        if let Some((stored, pruning)) = part.kept.pop() {
-            (part.stored, part.meeting.pruning) = (stored, Some(pruning));
-            part.meeting.start(Vec::new());
+        if let Some(kept) = &mut self.kept
+            && let Some((stored, pairs)) = kept.step(&mut part.kept, &part.meeting.batch)?
+        {
+            part.stored = stored;
+            part.meeting.start(pairs.into_iter().map(Run::of_pair).collect());
             return Ok(true);
         }
         if part.unfinished.is_empty() {

@@ -13,8 +13,8 @@ use flott_schema::Result;
 
 use super::spec::{Best, Ties};
 use crate::batch::join::ordered::{Operands, bounds_of};
+use crate::join::pairs::Condition;
 use crate::rank::Orders;
-use crate::row::{Encoder, SortKey};
 
 /// A node has 8 children.
 const FANOUT_BITS: usize = 3;
@@ -73,8 +73,6 @@ impl BestIndex {
         (rows, operands): (&ChangeBatch, &Operands),
         groups: impl IntoIterator<Item = G>,
     ) -> Result<Self> {
-        let values = best.values.as_ref().map(|values| values.run(rows, 0)).transpose()?;
-        let values = values.as_ref().unwrap_or(rows);
         let (bounds, mut all) = (bounds_of(operands), Vec::with_capacity(rows.len()));
         let add = |group: G| {
             let start = all.len();
@@ -88,17 +86,17 @@ impl BestIndex {
             limit: best.limit,
             takes_ties: best.ties == Ties::All,
         };
-        let tree = |order: &Vec<SortKey>| {
-            let columns = Vec::from_iter(order.iter().map(|key| values.columns()[key.column].clone()));
-            let encoder = if best.ties == Ties::AnyButZeros {
-                Encoder::of_values(&columns)
-            } else {
-                Encoder::of_keys(&columns)
-            };
-            index.tree(&Orders::by(&encoder, rows.len(), order), &all)
-        };
-        index.trees = best.orders.iter().map(tree).collect();
+        index.trees = best.ranks(rows)?.iter().map(|ranks| index.tree(ranks, &all)).collect();
         Ok(index)
+    }
+
+    /// For a stream, whose condition gives the operands.
+    pub(super) fn of_partners<G: IntoIterator<Item = u32>>(
+        (best, condition): (&Best, &dyn Condition),
+        rows: &ChangeBatch,
+        groups: impl IntoIterator<Item = G>,
+    ) -> Result<Self> {
+        Self::new(best, (rows, &condition.operands_for(best.side, best.side, rows)), groups)
     }
 
     fn tree(&self, orders: &Orders, rows: &[u32]) -> Tree {
@@ -158,6 +156,16 @@ impl BestIndex {
 
     pub(super) fn leaves_of(&self, group: u32) -> Range<usize> {
         self.groups[group as usize].clone()
+    }
+
+    /// The rows of a group in the order of the first tree, so many at a time, with their least `low` and greatest `high`.
+    pub(super) fn blocks(&self, group: u32, rows: usize) -> impl Iterator<Item = (Vec<u32>, [i128; 2])> {
+        self.trees[0].leaves[self.leaves_of(group)].chunks(rows).map(|leaves| {
+            (
+                leaves.iter().map(|leaf| leaf.row).collect(),
+                Node::of(leaves.iter().map(|leaf| self.node_of(*leaf))).bounds,
+            )
+        })
     }
 
     /// Whether [`Self::next`] gives the rows of a group best first.

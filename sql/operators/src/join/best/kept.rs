@@ -1,7 +1,7 @@
 //! Keeps the stored partners of hot keys decoded and indexed, so that a new row finds its best ones without reading all.
 //!
 //! This is no state. A key is read once it has been probed often, and later rows are added as they are stored. Rows are indexed
-//! in runs, which are merged by size. If the lease has no room, all are dropped.
+//! in runs, which are merged by size. If the lease has no room, those of large keys go to disk, and the others are dropped.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,12 +14,13 @@ use flott_dataflow::memory::Lease;
 use flott_schema::Result;
 
 use super::index::BestIndex;
-use super::pruning::Pruning;
 use super::search::Seeker;
 use super::spec::Best;
+use super::spilled::Spilled;
+use super::visit::Visit;
 use crate::batch::join::ordered::limits_of;
 use crate::batch::merged::merged;
-use crate::batch::spill::{bytes_of, compact};
+use crate::batch::spill::{Scratch, bytes_of, compact};
 use crate::join::pairs::{Condition, Stored};
 use crate::join::partners::Partners;
 use crate::join::side::{Found, Side};
@@ -28,6 +29,10 @@ use crate::join::side::{Found, Side};
 const ROWS_MIN: usize = if cfg!(test) { 4 } else { 256 };
 /// Keeping a key costs about as much as comparing so many rows with all of it.
 const PROBES_MIN: usize = if cfg!(test) { 2 } else { 8 };
+/// A key of so many rows is kept on disk if need be.
+const LARGE_ROWS: usize = if cfg!(test) { 16 } else { 2048 };
+/// Rows may take so much, whatever the pool allows.
+const BYTES_MIN: usize = if cfg!(test) { 8 << 10 } else { 1 << 20 };
 /// What a key takes besides its bytes, and a row besides its columns and its leaves.
 const KEY_BYTES: usize = 96;
 const ROW_BYTES: usize = 40;
@@ -60,9 +65,11 @@ pub struct Kept {
     /// Each is more than twice as long as the next.
     runs: Vec<Indexed>,
     unindexed: Vec<Piece>,
+    spilled: Spilled,
+    /// Those in memory.
     rows: usize,
     bytes: usize,
-    /// After rows were dropped, as many must probe before any are kept again.
+    /// After rows were dropped, as many must probe before a key that is not large is kept again.
     debt: usize,
     lease: Option<Lease>,
 }
@@ -76,7 +83,22 @@ impl Kept {
     ) -> Self {
         let (keys, next_number, runs, unindexed, rows, bytes, debt, lease) = Default::default();
         let (ctx, best, condition) = (ctx.clone(), best.clone(), condition.clone());
-        Kept { ctx, best, condition, decoder, keys, next_number, runs, unindexed, rows, bytes, debt, lease }
+        let spilled = Spilled::new(&Scratch::new(&ctx));
+        Kept {
+            ctx,
+            best,
+            condition,
+            decoder,
+            keys,
+            next_number,
+            runs,
+            unindexed,
+            spilled,
+            rows,
+            bytes,
+            debt,
+            lease,
+        }
     }
 
     /// The number of a key, if all its rows are kept. It lasts until the next [`Self::trim`].
@@ -94,7 +116,8 @@ impl Kept {
         if stored.rows(found) < ROWS_MIN || self.number(key).is_some() {
             return Ok(self.number(key));
         }
-        if self.debt > 0 {
+        let is_large = stored.rows(found) >= LARGE_ROWS;
+        if self.debt > 0 && !is_large {
             self.debt = self.debt.saturating_sub(probes);
             return Ok(None);
         }
@@ -115,9 +138,15 @@ impl Kept {
                 next = self.decoder.fill(stored, key, place)?;
                 let count = self.decoder.rows() as usize;
                 let rows = ChangeBatch::new(count, self.decoder.finish()?.columns)?;
+                if is_large && !self.fits() {
+                    let index =
+                        BestIndex::of_partners((&self.best, &*self.condition), &rows, [0..count as u32])?;
+                    self.spilled.add(&self.best, number, (&rows, &index), 0)?;
+                    continue;
+                }
                 self.add(&rows, vec![number; count])?;
-                if !self.fits() {
-                    // No row finds those of this number. They count until all are dropped.
+                if !is_large && !self.fits() {
+                    // No row finds those of this number. They count until they are dropped.
                     self.debt = self.rows;
                     return Ok(None);
                 }
@@ -136,19 +165,40 @@ impl Kept {
         Ok(())
     }
 
-    /// A merge has its rows twice.
+    /// A merge has its rows twice. The summaries of blocks, about a byte for each row, are kept past the lease.
     fn fits(&mut self) -> bool {
-        let needed = 2 * self.bytes;
-        needed == 0 || needed <= self.lease.get_or_insert_with(|| self.ctx.lease()).hold(needed)
+        let (needed, summaries) = (2 * self.bytes, self.spilled.bytes(&self.best));
+        if needed + summaries <= BYTES_MIN && self.lease.is_none() {
+            return true;
+        }
+        let allowance = self.lease.get_or_insert_with(|| self.ctx.lease()).hold(needed + summaries);
+        needed <= allowance.saturating_sub(summaries).max(BYTES_MIN)
     }
 
     /// Call it after each batch.
-    pub fn trim(&mut self) {
-        if !self.fits() {
-            self.debt = self.rows;
-            (self.keys, self.next_number, self.runs, self.unindexed, self.rows, self.bytes, self.lease) =
-                Default::default();
+    pub fn trim(&mut self) -> Result<()> {
+        if self.fits() {
+            return Ok(());
         }
+        self.unindexed.splice(..0, self.runs.drain(..).map(|run| run.rows));
+        self.index()?;
+        if let Some(Indexed { rows: Piece(rows, _), keys, index }) = self.runs.pop() {
+            for (group, key) in (0..).zip(keys) {
+                let count = index.leaves_of(group).len();
+                if count >= LARGE_ROWS || self.spilled.has(key) {
+                    self.spilled.add(&self.best, key, (&rows, &index), group)?;
+                    self.rows -= count;
+                }
+            }
+        }
+        if self.spilled.is_fragmented() || self.next_number > u32::MAX / 2 {
+            (self.spilled, self.next_number) = (Spilled::new(&Scratch::new(&self.ctx)), 0);
+        }
+        self.keys.retain(|_, key| matches!(key, Key::Kept(number) if self.spilled.has(*number)));
+        self.keys.shrink_to_fit();
+        (self.debt, self.bytes) = (std::mem::take(&mut self.rows), 0);
+        self.fits();
+        Ok(())
     }
 
     fn index(&mut self) -> Result<()> {
@@ -172,31 +222,45 @@ impl Kept {
         by_key.sort_by_key(key_of);
         let groups = by_key.chunk_by(|one, next| key_of(one) == key_of(next));
         let keys = groups.clone().map(|rows| key_of(&rows[0])).collect();
-        let operands = self.condition.operands_for(self.best.side, self.best.side, &rows);
-        let index = BestIndex::new(&self.best, (&rows, &operands), groups.map(|rows| rows.iter().copied()))?;
+        let index = BestIndex::of_partners(
+            (&self.best, &*self.condition),
+            &rows,
+            groups.map(|rows| rows.iter().copied()),
+        )?;
         self.runs.push(Indexed { rows: Piece(rows, numbers), keys, index: Rc::new(index) });
         Ok(())
     }
 
-    /// For rows of a batch, each with the number of its key: a search of each run, with that run's rows.
-    pub fn searches(&mut self, batch: &ChangeBatch, rows: &[(u32, u32)]) -> Result<Vec<(Stored, Pruning)>> {
+    /// Begins the search for rows of a batch, each with the number of its key.
+    pub fn visit(&mut self, batch: &ChangeBatch, rows: &[(u32, u32)]) -> Result<Visit> {
+        let mut visit = Visit::default();
         if rows.is_empty() {
-            return Ok(Vec::new());
+            return Ok(visit);
         }
         self.index()?;
         let limits =
             limits_of(&self.condition.operands_for(self.best.side, 1 - self.best.side, batch), batch.len());
-        let search = |run: &Indexed| {
-            let seeker = |&(row, key): &(u32, u32)| {
-                Some(Seeker {
-                    row,
-                    group: run.keys.binary_search(&key).ok()? as u32,
-                    limits: limits[row as usize]?,
-                })
-            };
-            let stored = Stored { columns: run.rows.0.columns().to_vec(), matches: Vec::new() };
-            (stored, Pruning::new(run.index.clone(), rows.iter().filter_map(seeker)))
-        };
-        Ok(self.runs.iter().map(search).filter(|(_, search)| !search.is_done()).collect())
+        let seeker =
+            |row: u32, group: usize| Some(Seeker { row, group: group as u32, limits: limits[row as usize]? });
+        for run in &self.runs {
+            let seekers =
+                rows.iter().filter_map(|(row, key)| seeker(*row, run.keys.binary_search(key).ok()?));
+            visit.add_run((&run.rows.0, &run.index), seekers);
+        }
+        let mut spilled = Vec::from_iter(rows.iter().filter(|(_, key)| self.spilled.has(*key)));
+        spilled.sort_by_key(|(_, key)| *key);
+        for own in spilled.chunk_by(|one, next| one.1 == next.1) {
+            visit.add_blocks(own[0].1, own.iter().filter_map(|(row, _)| seeker(*row, 0)).collect());
+        }
+        Ok(visit)
+    }
+
+    /// Some kept rows, with the pairs of a row of the batch and one of those. `None` if the visit is over.
+    pub fn step(
+        &mut self,
+        visit: &mut Visit,
+        batch: &ChangeBatch,
+    ) -> Result<Option<(Stored, Vec<[u32; 2]>)>> {
+        visit.step((&self.best, &*self.condition), &mut self.spilled, (batch, self.ctx.task.now_ms()))
     }
 }

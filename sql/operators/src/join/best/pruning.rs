@@ -1,7 +1,5 @@
 //! Finds the best pairs between a batch of a stream and decoded rows of the other side.
 
-use std::rc::Rc;
-
 use arrow_buffer::BooleanBuffer;
 
 use flott_dataflow::columnar::ChangeBatch;
@@ -19,18 +17,13 @@ use crate::row::BATCH_ROWS;
 const ROWS_MIN: usize = if cfg!(test) { 2 } else { 24 };
 
 pub struct Pruning {
-    index: Rc<BestIndex>,
+    index: BestIndex,
     search: BestSearch,
     /// Whether the index has the rows of the batch, so that stored rows search it.
     indexes_batch: bool,
 }
 
 impl Pruning {
-    /// For rows of a batch that search an index of stored rows.
-    pub(super) fn new(index: Rc<BestIndex>, seekers: impl IntoIterator<Item = Seeker>) -> Self {
-        Pruning { search: BestSearch::new(&index, seekers), index, indexes_batch: false }
-    }
-
     /// Takes over the candidates that many runs have in common.
     pub fn of(
         (best, condition): (&Best, &dyn Condition),
@@ -59,10 +52,9 @@ impl Pruning {
         let (stored, indexes_batch) = (ChangeBatch::new(count, stored.columns.clone())?, side == best.side);
         let (own, [seeking, partners]) =
             if indexes_batch { (1, [&stored, batch]) } else { (0, [batch, &stored]) };
-        let operands = condition.operands_for(best.side, best.side, partners);
-        let index = BestIndex::new(
-            best,
-            (partners, &operands),
+        let index = BestIndex::of_partners(
+            (best, condition),
+            partners,
             groups.iter().map(|both| both[1 - own].iter().copied()),
         )?;
         let limits = limits_of(&condition.operands_for(best.side, 1 - best.side, seeking), seeking.len());
@@ -70,7 +62,7 @@ impl Pruning {
             groups.iter().zip(0..).flat_map(|(both, group)| both[own].iter().map(move |row| (*row, group)));
         let seekers =
             rows.filter_map(|(row, group)| Some(Seeker { row, group, limits: limits[row as usize]? }));
-        Ok(Some(Pruning { indexes_batch, ..Pruning::new(Rc::new(index), seekers) }))
+        Ok(Some(Pruning { search: BestSearch::new(&index, seekers), index, indexes_batch }))
     }
 
     pub fn is_done(&self) -> bool {

@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
+use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::Result;
+
 use crate::join::pairs::Condition;
+use crate::rank::Orders;
 use crate::recall::Evaluate;
-use crate::row::SortKey;
+use crate::row::{Encoder, SortKey};
 
 #[derive(Clone, Debug)]
 pub struct Best {
@@ -33,5 +37,21 @@ impl Best {
     /// A search by the branches of an `OR` finds few rows, where this one might test all.
     pub(crate) fn serves(condition: &dyn Condition) -> bool {
         condition.branch_count() == 0
+    }
+
+    /// The sort keys of partners, in each order.
+    pub(super) fn ranks(&self, rows: &ChangeBatch) -> Result<Vec<Orders>> {
+        let values = self.values.as_ref().map(|values| values.run(rows, 0)).transpose()?;
+        let values = values.as_ref().unwrap_or(rows);
+        let ranks = |order: &Vec<SortKey>| {
+            let columns = Vec::from_iter(order.iter().map(|key| values.columns()[key.column].clone()));
+            let encoder = if self.ties == Ties::AnyButZeros {
+                Encoder::of_values(&columns)
+            } else {
+                Encoder::of_keys(&columns)
+            };
+            Orders::by(&encoder, rows.len(), order)
+        };
+        Ok(self.orders.iter().map(ranks).collect())
     }
 }

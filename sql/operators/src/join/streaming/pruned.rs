@@ -89,7 +89,6 @@ impl Joining {
                 kept.add(&batch.take(rows)?, numbers)?;
             }
         }
-        kept.trim();
-        Ok(())
+        kept.trim()
     }
 }

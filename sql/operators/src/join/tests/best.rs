@@ -167,9 +167,13 @@ fn late_partners_of_many_rows_wait_for_each_other() {
 #[test]
 fn a_row_of_a_hot_key_meets_few_partners() {
     let rows = Vec::from_iter((0..1500).map(|at| [1, at, at * 7919 % 1499]));
-    for (order, first) in [((1, true), 0), ((1, true), 1), ((2, true), 0), ((2, false), 1)] {
+    let cases = [((1, true), 0), ((1, true), 1), ((2, true), 0), ((2, false), 1)];
+    // The second has room for a few dozen rows.
+    for ((order, first), backend) in
+        cases.into_iter().flat_map(|case| [(case, BACKENDS[0]), (case, BACKENDS[1])])
+    {
         let on = Earlier::new(1, 2, &[order], 1);
-        let mut driven = Driven::new(pruned(&on, true), BACKENDS[0], Ttl::default());
+        let mut driven = Driven::new(pruned(&on, true), backend, Ttl::default());
         rows.chunks(100).for_each(|rows| {
             [first, 1 - first].into_iter().for_each(|side| drop(driven.push(side, &inserts(rows))))
         });
@@ -181,7 +185,7 @@ fn a_row_of_a_hot_key_meets_few_partners() {
 #[test]
 fn rows_whose_partners_are_not_kept_wait_for_each_other() {
     let on = Earlier::new(1, 1, &[(1, true)], 1);
-    // Partners that expire are not kept, as are those past the budget.
+    // Partners that expire are not kept.
     let mut driven = Driven::new(pruned(&on, false), BACKENDS[0], Ttl([900; 2]));
     let sides = [2000..2040, 0..1200].map(|numbers| Vec::from_iter(numbers.map(|at| [1, at, at])));
     let (mut table, mut emitted) = (Table::default(), driven.push(1, &inserts(&sides[1])));
@@ -190,4 +194,24 @@ fn rows_whose_partners_are_not_kept_wait_for_each_other() {
     table.apply(&emitted);
     on.check(&sides, false, &table);
     assert!(emitted.len() < 10 * sides[1].len(), "{}", emitted.len());
+}
+
+#[test]
+fn the_best_partners_are_found_on_disk() {
+    for seed in 0..60 {
+        let (random, on) = (&mut Random(seed), Earlier::random(!seed));
+        let mut driven = Driven::new(pruned(&on, true), BACKENDS[1], Ttl::default());
+        let (mut all, mut table) = ([(); 2].map(|()| random_rows(random, 300)), Table::default());
+        all[1 - on.best.side].truncate(100);
+        // A key is read whole for the first rows that seek, and gets further partners later.
+        for third in 0..3 {
+            for side in [on.best.side, 1 - on.best.side] {
+                for rows in all[side].chunks(all[side].len().div_ceil(3)).nth(third).unwrap().chunks(20) {
+                    table.apply(&driven.push(side, &inserts(rows)));
+                }
+            }
+        }
+        table.apply(&driven.signal(Signal::Watermark(MAX_WATERMARK)));
+        on.check(&all, true, &table);
+    }
 }
