@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from io import BytesIO
 from itertools import accumulate, chain
+from numbers import Real
 from operator import sub
 from typing import Any, Literal
 
@@ -179,6 +180,11 @@ def fields_of(ty: Type, value: Any) -> Sequence[Any]:
     return fields
 
 
+def truth_of(value: Any) -> bool:
+    """PyFlink takes any number, such as the result of `flags & 4`."""
+    return bool(value if value in (False, True) else expect(value, Real))
+
+
 def encoder(ty: Type) -> tuple[Convert | None, Any]:
     """What turns a value into its stored form, and the stored form under a null."""
     if ty.kind.startswith("Timestamp"):
@@ -190,7 +196,7 @@ def encoder(ty: Type) -> tuple[Convert | None, Any]:
         whole = timedelta(milliseconds=step)
         return lambda value: (datetime.combine(EPOCH, expect(value, time), None) - NAIVE_EPOCH) // whole * step, 0
     table: dict[str, tuple[Convert | None, Any]] = {
-        "Boolean": ({False: False, True: True}.__getitem__, False),
+        "Boolean": ({False: False, True: True}.__getitem__ if Row._is_positional else truth_of, False),
         "String": (str.encode, b""),
         "Bytes": (lambda value: bytes(expect(value, (bytes, bytearray, memoryview))), b""),
         "Date": (lambda value: expect(value, date).toordinal() - EPOCH.toordinal(), 0),

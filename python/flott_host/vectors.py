@@ -10,7 +10,7 @@ from importlib import import_module
 from typing import Any
 
 from .columns import Type, WrongType
-from .pyflink import Refusal
+from .pyflink import Refusal, Row
 
 
 def library(name: str) -> Any:
@@ -85,7 +85,8 @@ class Vectorized:
     def column(self, values: Any, ty: Type) -> Any:
         pa, layout = self.pa, self.layout if ty is self.result else self.arrow(ty)
         if self.pd and isinstance(values, self.pd.DataFrame) and len(values.columns) == len(ty.names):
-            by_name = set(values.columns) == set(ty.names)
+            # PyFlink goes by position.
+            by_name = Row._is_positional and set(values.columns) == set(ty.names)
             fields = [values[name] if by_name else values.iloc[:, at] for at, name in enumerate(ty.names)]
             return pa.StructArray.from_arrays(list(map(self.column, fields, ty.children)), ty.names)
         if not isinstance(values, (pa.Array, pa.ChunkedArray)):

@@ -1,4 +1,4 @@
-"""PyFlink's `Types`. Rows between operators are serialised whatever their type, so it matters only to tables, files and topics."""
+"""PyFlink's `Types`. Rows between operators are serialised whatever their type, but get the form that it declares."""
 
 from __future__ import annotations
 
@@ -28,12 +28,21 @@ def as_moment(value: Any) -> Any:
     return value.to_datetime() if isinstance(value, Instant) else value
 
 
+def without_numpy(value: Any) -> Any:
+    """NumPy's booleans are no numbers."""
+    return value.item() if type(value).__module__ == "numpy" and value.shape == () else value
+
+
+def forced_to(kind: type) -> Convert:
+    """Converts every number, also with a loss."""
+    return lambda value: value if type(value) is kind or not isinstance(own := without_numpy(value), Number) else kind(own)
+
+
 def number_as(kind: Convert) -> Convert:
     """Converts the numbers that it leaves equal."""
 
     def convert(key: Any) -> Any:
-        # NumPy's booleans are no numbers.
-        own = key.item() if type(key).__module__ == "numpy" and key.shape == () else key
+        own = without_numpy(key)
         try:
             return kind(own) if isinstance(own, Number) and kind(own) == own else key
         except (TypeError, ValueError, OverflowError):
@@ -55,6 +64,7 @@ KEYS: dict[str, Convert] = {
     "TIMESTAMP(6)": lambda key: key.to_pydatetime() if hasattr(key, "to_pydatetime") else key,
 }
 PLAIN_KEYS = {"STRING": str, "INT": int, "BIGINT": int, "DOUBLE": float}
+NUMBERS: dict[str, type] = {"TINYINT": int, "SMALLINT": int, "INT": int, "BIGINT": int, "DOUBLE": float, "BOOLEAN": bool}
 
 
 @dataclass(frozen=True)
@@ -85,8 +95,12 @@ class TypeInformation:
         return [(name, part.sql()) for name, part in zip(self.names, self.parts, strict=True)] if self.names else [("f0", self.sql())]
 
     def plain_width(self) -> int:
-        """The length of the tuples that `converter` leaves as they are; -1 if it leaves none."""
-        return len(self.names) if self.kind == "TUPLE" and not any(part.converter() for part in self.parts) else -1
+        """The length of the tuples that `converter` leaves as they are if their `numbers` fit; -1 if it leaves none."""
+        is_flat = all(part.kind in NUMBERS or not part.converter() for part in self.parts)
+        return len(self.names) if self.kind == "TUPLE" and is_flat else -1
+
+    def numbers(self) -> list[tuple[int, type]]:
+        return [(at, NUMBERS[part.kind]) for at, part in enumerate(self.parts) if part.kind in NUMBERS]
 
     def converter(self, for_table: bool = False) -> Convert | None:
         """Makes a value what it would be after PyFlink has serialised it. None if it stays as it is."""
@@ -95,17 +109,26 @@ class TypeInformation:
             return lambda items: [None if item is None else inner[0][1](item) for item in items]
         if self.kind == "MAP" and (of_values := dict(inner).get(1)):
             return lambda entries: {key: None if value is None else of_values(value) for key, value in entries.items()}
+        # The writer of a table's columns converts numbers itself.
+        if self.kind in NUMBERS and not for_table:
+            return forced_to(NUMBERS[self.kind])
         if not self.names:
             return as_float32 if self.kind == "FLOAT" else as_moment if for_table and self.kind.startswith("TIMESTAMP_LTZ") else None
-        names, is_row = list(self.names), self.kind == "ROW"
+        names, is_row, numbers = list(self.names), self.kind == "ROW", [] if for_table else self.numbers()
+        is_flat = len(inner) == len(numbers)
 
         def convert_fields(value: Any) -> Any:
-            if not is_row and not inner and type(value) is tuple and len(value) == len(names):
-                return value
-            if is_row and not inner and type(value) is Row and len(own := value.__dict__) == PLAIN_ROW_SIZE:
-                values, own_names = own["_values"], own["_fields"]
-                if len(values) == len(names) and (not own_names or own_names == names):
-                    return named_row(names, values.copy())
+            values = None
+            if is_flat and not is_row and type(value) is tuple:
+                values = value
+            elif is_flat and is_row and type(value) is Row and len(own := value.__dict__) == PLAIN_ROW_SIZE:
+                values = own["_values"] if not own["_fields"] or own["_fields"] == names else None
+            if values is not None and len(values) == len(names):
+                for at, kind in numbers:
+                    if type(values[at]) is not kind and values[at] is not None:
+                        break
+                else:
+                    return named_row(names, [*values]) if is_row else value
             is_named = isinstance(value, dict) or isinstance(value, Row) and value._fields != names and value.is_named_like(names)
             fields = [value[name] for name in names] if is_named else list(value) if isinstance(value, Row | tuple | list) else []
             if len(fields) != len(names):

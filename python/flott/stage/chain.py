@@ -228,14 +228,20 @@ class Collected:
         output, task, keys, times, values = self.output, ports.task, self.keys, self.times, self.values
         convert, width, encode, encode_key = output.type.converter(), output.type.plain_width(), self.encoder(), self.key_encoder()
         select = output.key and ports.method(output.key, "get_key")
-        plain = MARSHALLED if output.is_for_stage else ()
+        plain, numbers = MARSHALLED if output.is_for_stage else (), output.type.numbers()
         as_declared = output.key_type and output.key_type.key_converter()
         # The type of the whole numbers that stay as they are.
         whole = int if not as_declared or type(as_declared(0)) is int else None
 
         def collect(value: Any) -> None:
-            if convert and (type(value) is not tuple or len(value) != width) and value is not None:
-                value = convert(value)
+            if convert and value is not None:
+                if type(value) is not tuple or len(value) != width:
+                    value = convert(value)
+                else:
+                    for at, kind in numbers:
+                        if type(value[at]) is not kind:
+                            value = convert(value)
+                            break
             for part in value if type(value) is tuple and value else (value,):
                 if type(part) not in plain:
                     row = encode(value)

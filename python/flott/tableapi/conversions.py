@@ -113,6 +113,12 @@ def to_stream(view: str, schema: ResolvedSchema, with_kinds: bool) -> tuple[Quer
     return query, Types.ROW_NAMED(names, types)
 
 
+def row_as(type: TypeInformation) -> Callable[[Row], Any]:
+    """A type without fields takes the only column."""
+    convert = type.converter() if type.names else None
+    return lambda row: convert(tuple(row)) if convert else row[0]
+
+
 def ends_in_grouping(steps: Sequence[str]) -> bool:
     """Whether an old row is always followed by the new row of its key. Behind a filter or a join it may be the last."""
     last, before, *_ = *(step for step in steps if not step.startswith("Calc(") or "where=[" in step), "", ""

@@ -400,10 +400,8 @@ class StreamTableEnvironment(TableEnvironment):
         return conversions.to_upserts(changes, table.explain(), schema._key) if changelog_mode is Mode.UPSERT else changes
 
     def to_append_stream(self, table: Table, type_info: TypeInformation) -> DataStream[Any]:
-        convert = type_info.converter() or (lambda row: row[0])
-        return self.to_data_stream(table).map(lambda row: convert(tuple(row)), type_info)
+        return self.to_data_stream(table).map(conversions.row_as(type_info), type_info)
 
     def to_retract_stream(self, table: Table, type_info: TypeInformation) -> DataStream[tuple[bool, Any]]:
-        convert = type_info.converter() or (lambda row: row[0])
-        changes = self.to_changelog_stream(table)
-        return changes.map(lambda row: (row.get_row_kind().value % 2 == 0, convert(tuple(row))), Types.TUPLE([Types.BOOLEAN(), type_info]))
+        convert, changes = conversions.row_as(type_info), self.to_changelog_stream(table)
+        return changes.map(lambda row: (row.get_row_kind().value % 2 == 0, convert(row)), Types.TUPLE([Types.BOOLEAN(), type_info]))
