@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import copy
 from enum import Enum
 from typing import Any
 
-from .common import Length, Refusing, ignored, milliseconds
+from .common import Length, Refusing, Time, ignored, milliseconds
 from .functions import Reducing
 
 
@@ -14,6 +15,7 @@ class StateTtlConfig(Refusing):
 
     UpdateType = Enum("UpdateType", "Disabled OnCreateAndWrite OnReadAndWrite", qualname="StateTtlConfig.UpdateType")
     StateVisibility = Enum("StateVisibility", "ReturnExpiredIfNotCleanedUp NeverReturnExpired", qualname="StateTtlConfig.StateVisibility")
+    TtlTimeCharacteristic = Enum("TtlTimeCharacteristic", "ProcessingTime", qualname="StateTtlConfig.TtlTimeCharacteristic")
 
     def __init__(self, ttl: Length) -> None:
         self.ttl_ms, self.renews_on_read, self.is_disabled = milliseconds(ttl), False, False
@@ -21,6 +23,24 @@ class StateTtlConfig(Refusing):
     @staticmethod
     def new_builder(ttl: Length) -> StateTtlConfig:
         return StateTtlConfig(ttl)
+
+    Builder = new_builder
+
+    def build(self) -> StateTtlConfig:
+        return copy.copy(self)
+
+    def set_ttl(self, ttl: Length) -> StateTtlConfig:
+        self.ttl_ms = milliseconds(ttl)
+        return self
+
+    def get_ttl(self) -> Time:
+        return Time(self.ttl_ms)
+
+    def is_enabled(self) -> bool:
+        return not self.is_disabled
+
+    def get_update_type(self) -> Enum:
+        return self.UpdateType["Disabled" if self.is_disabled else "OnReadAndWrite" if self.renews_on_read else "OnCreateAndWrite"]
 
     def set_update_type(self, update_type: Enum) -> StateTtlConfig:
         self.renews_on_read, self.is_disabled = update_type.name == "OnReadAndWrite", update_type.name == "Disabled"
@@ -32,7 +52,7 @@ class StateTtlConfig(Refusing):
     def update_ttl_on_read_and_write(self) -> StateTtlConfig:
         return self.set_update_type(self.UpdateType.OnReadAndWrite)
 
-    build = set_state_visibility = never_return_expired = return_expired_if_not_cleaned_up = use_processing_time = ignored
+    set_ttl_time_characteristic = set_state_visibility = never_return_expired = return_expired_if_not_cleaned_up = use_processing_time = ignored
     cleanup_full_snapshot = cleanup_incrementally = cleanup_in_rocksdb_compact_filter = disable_cleanup_in_background = ignored
 
 

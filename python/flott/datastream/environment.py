@@ -16,7 +16,7 @@ from . import endpoints
 from .common import CheckpointingMode, Configuration, Length, Refusing, Unsupported, WatermarkStrategy, ignored, milliseconds
 from .files import Files, FileSource, StreamFormat, with_empty_arrays
 from .functions import check_synchronous
-from .graph import Edge, Node, upstream
+from .graph import Edge, Node, count_partitions, upstream
 from .kafka import FlinkKafkaConsumer
 from .streams import DataStream, OutputType
 from .translation import TableOfStream, Translation
@@ -266,6 +266,7 @@ class StreamExecutionEnvironment(Refusing):
         nodes = [*ends, *(edge.node for table in self._tables for edge in table.edges)]
         sources = [node.work for node in upstream(nodes) if not node.inputs]
         self._program.is_bounded = bool(sources) and all(getattr(source, "is_bounded", False) for source in sources)
+        count_partitions(nodes, self.get_parallelism())
         translation = Translation(nodes, self._program.is_batch(), self._program.store_stage)
         query = read(translation)
         if nodes:

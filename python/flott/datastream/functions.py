@@ -62,6 +62,10 @@ class KeySelector(Function):
     """Has `get_key(value)`."""
 
 
+class Partitioner(Function):
+    """Has `partition(key, num_partitions)`, which returns the index of a task."""
+
+
 class ReduceFunction(Function):
     """Has `reduce(value1, value2)`."""
 

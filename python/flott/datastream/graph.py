@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, NamedTuple
 
+from ..stage.operators import Receive
 from .common import WatermarkStrategy
 from .fingerprints import fingerprint
 from .typeinfo import TypeInformation
@@ -78,6 +79,14 @@ def upstream(nodes: Sequence[Node]) -> Iterator[Node]:
         found |= new
         waiting += new
     return iter(sorted(found, key=lambda node: node.number))
+
+
+def count_partitions(ends: Sequence[Node], default_tasks: int) -> None:
+    """A partitioner chooses among the tasks of its first reader, which may be set after it."""
+    nodes = list(upstream(ends))
+    for receiver in (node for node in nodes if isinstance(node.work, Receive)):
+        receiver.tasks = next((node.tasks for node in nodes if any(edge.node is receiver for edge in node.inputs)), None)
+        receiver.inputs[0].node.work.tasks = receiver.tasks or default_tasks
 
 
 def told_apart(twins: Sequence[Node]) -> list[str]:

@@ -18,11 +18,11 @@ from .endpoints import Callback, Sink, TableSink
 from .functions import AsyncRetryStrategy, Function, Reducing, check_synchronous
 from .graph import Edge, Node
 from .triggers import Trigger
-from .typeinfo import TypeInformation, Types, given
+from .typeinfo import PICKLED, TypeInformation, Types, given
 from .windows import CountSlidingWindowAssigner, WindowAssigner
 
 if TYPE_CHECKING:
-    from .environment import StreamExecutionEnvironment
+    from .environment import ExecutionConfig, StreamExecutionEnvironment
 
 T = TypeVar("T")
 U = TypeVar("U")
@@ -104,6 +104,9 @@ class DataStream(Settings, Generic[T]):
     def get_execution_environment(self) -> StreamExecutionEnvironment:
         return self._env
 
+    def get_execution_config(self) -> ExecutionConfig:
+        return self._env.get_config()
+
     def _then(self, kind: str, work: operators.Operator, type: OutputType, watermarks: WatermarkStrategy | None = None) -> DataStream[Any]:
         node = Node(kind, work, given(type), self._edges, watermarks, self._env._program.pickled(work))
         if not isinstance(work, operators.Identity | operators.Timestamps):
@@ -155,6 +158,13 @@ class DataStream(Settings, Generic[T]):
         return DataStream(self._env, self._routed("rebalance"))
 
     shuffle = rescale = rebalance
+
+    def partition_custom(self, partitioner: Callable[[Any, int], int] | Function, key_selector: Any) -> DataStream[T]:
+        kind_of("partition_custom", partitioner, "partition")
+        kind_of("partition_custom", key_selector, "get_key")
+        work = operators.Address(self._env._program.pickled(partitioner), self._env._program.pickled(key_selector), self.get_type())
+        addressed = Node("partition", work, PICKLED, self._without_key()._edges)
+        return DataStream(self._env, [Edge(Node("receive", operators.Receive(), self.get_type(), [Edge(addressed, route="broadcast")]))])
 
     def forward(self) -> DataStream[T]:
         return DataStream(self._env, self._routed("forward"))

@@ -44,6 +44,9 @@ class Trigger(Subscriptable):
     def on_processing_time(self, time: int, window: Any, ctx: Any) -> TriggerResult:
         return CONTINUE
 
+    def can_merge(self) -> bool:
+        return isinstance(self, (EventTimeTrigger, ProcessingTimeTrigger, CountTrigger, ContinuousTrigger))
+
     def on_merge(self, window: Any, ctx: Any) -> None:
         """Called for the session that others have become."""
 
@@ -174,6 +177,9 @@ class PurgingTrigger(Trigger):
 
     def on_processing_time(self, time: int, window: Any, ctx: Any) -> TriggerResult:
         return self.purging(self.nested.on_processing_time(time, window, ctx))
+
+    def can_merge(self) -> bool:
+        return self.nested.can_merge()
 
     def on_merge(self, window: Any, ctx: Any) -> None:
         self.nested.on_merge(window, ctx)

@@ -11,6 +11,7 @@ from flott_host.pyflink import Refusal
 
 from ..datastream.common import OutputTag
 from ..datastream.functions import check_finished
+from ..datastream.typeinfo import TypeInformation
 from .channel import EVENT_TIMER
 from .context import Context, RuntimeContext, Task
 from .pickles import UNPICKLABLE, copied
@@ -77,6 +78,38 @@ class Spread:
     def get_key(self, _value: Any) -> int:
         self.count += not self.keeps_order
         return self.count % 1024
+
+
+@dataclass
+class Address(Operator):
+    """Pairs each row with the task that a partitioner chooses. The engine has no such route, so the pairs go to all tasks."""
+
+    partitioner: Any
+    key: Any
+    type: TypeInformation
+    tasks: int = 1
+    keeps_rows = True
+
+    def open(self, ports: Ports) -> Sequence[Emit]:
+        partition, key_of = ports.method(self.partitioner, "partition"), ports.method(self.key, "get_key")
+        convert = self.type.converter()
+
+        def address(value: Any) -> None:
+            task = partition(key_of(value), self.tasks)
+            if task not in range(self.tasks):
+                raise Refusal(f"the partitioner returned {task!r:.200}, but there are {self.tasks} tasks, counted from 0")
+            ports.emit((int(task), convert(value) if convert and value is not None else value))
+
+        return [address]
+
+
+class Receive(Operator):
+    """Keeps the rows that `Address` has meant for this task."""
+
+    def open(self, ports: Ports) -> Sequence[Emit]:
+        # A job may run with fewer tasks than its program has counted on.
+        own, tasks = ports.task.subtask, ports.task.parallelism
+        return [lambda pair: ports.emit(pair[1]) if pair[0] % tasks == own else None]
 
 
 @dataclass
