@@ -205,6 +205,12 @@ class DataTypes:
     TIME = precise("TIME", 0)
     TIMESTAMP = precise("TIMESTAMP", 6)
     TIMESTAMP_LTZ = TIMESTAMP_WITH_LOCAL_TIME_ZONE = precise("TIMESTAMP_LTZ", 6)
+    YEAR, MONTH, DAY, HOUR, MINUTE, SECOND = map(plain, ["MONTH"] * 2 + ["SECOND(3)"] * 4)
+
+    @staticmethod
+    def INTERVAL(upper_resolution: str, lower_resolution: str | None = None) -> DataType:
+        """Each counts months or milliseconds."""
+        return DataType(f"INTERVAL {upper_resolution}")
 
     @staticmethod
     def DECIMAL(precision: int, scale: int, nullable: bool = True) -> DataType:
@@ -532,6 +538,7 @@ PROVIDED += [UserDefinedFunction, ScalarFunction, AsyncScalarFunction, TableFunc
 
 
 SUBMODULES = set("common connectors datastream expressions formats functions java_utils state table typeinfo types util window".split())
+SUBMODULES.add("version")
 
 
 class Missing(type):
@@ -579,7 +586,7 @@ class Importer:
         provided = {one.__name__: one for one in PROVIDED}
         if module.__name__.startswith("pyflink.datastream"):
             del provided["AggregateFunction"]
-        module.__dict__.update(__getattr__=find)
+        module.__dict__.update({"__version__": "2.3.0"} if module.__name__ == "pyflink.version" else {}, __getattr__=find)
 
 
 def install() -> None:

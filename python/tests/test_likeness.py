@@ -23,7 +23,18 @@ from flott import datastream as ds
 from flott.datastream import Instant, Types
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS, PagedMap
-from flott.tableapi import ChangelogMode, EnvironmentSettings, Over, Schema, StreamTableEnvironment, TableEnvironment, col, lit
+from flott.tableapi import (
+    ChangelogMode,
+    EnvironmentSettings,
+    Over,
+    Schema,
+    Slide,
+    StreamTableEnvironment,
+    TableEnvironment,
+    Tumble,
+    col,
+    lit,
+)
 from flott.tableapi.expressions import FUNCTIONS
 from flott_host.pyflink import AggregateFunction, DataTypes, MapView, Row, RowKind, udaf, udf
 
@@ -783,3 +794,158 @@ def test_a_group_of_nulls_is_a_series_of_floats_and_sum0_takes_a_window(batch):
 def test_own_merging_of_sessions_is_refused():
     with pytest.raises(NotImplementedError, match="merge_windows"):
         type("Own", (ds.EventTimeSessionWindows,), {"merge_windows": print})
+
+
+def test_numbers_get_their_declared_types_between_stages(env):
+    numbers, one = [Types.INT(), Types.LONG(), Types.BOOLEAN(), Types.DOUBLE()], env.from_collection([0])
+
+    def through(value, type):
+        return one.map(lambda _: value, type).rebalance().map(repr)
+
+    tables = StreamTableEnvironment.create(env)
+    assert collected(
+        tuple=through((-2.7, True, 2, 3), Types.TUPLE(numbers)),
+        row=through(Row(numpy.int64(2), None, numpy.bool(False), numpy.float64(0.5)), Types.ROW(numbers)),
+        alone=through(2.5, Types.INT()),
+        list=through([1, None], Types.LIST(Types.DOUBLE())),
+        chained=one.map(lambda _: 2.5, Types.INT()).map(repr),
+        atomic=tables.to_append_stream(tables.sql_query("SELECT CAST(1.5 AS FLOAT)"), Types.FLOAT()),
+    ) == {
+        "tuple": ["(-2, 1, True, 3.0)"],
+        "row": ["Row(f0=2, f1=None, f2=False, f3=0.5)"],
+        "alone": ["2"],
+        "list": ["[1.0, None]"],
+        "chained": ["2.5"],
+        "atomic": [1.5],
+    }
+
+
+def test_a_number_is_a_boolean_and_a_frame_goes_by_position(batch):
+    import pandas
+
+    table, n = batch.from_elements([(0,), (2,)], ["n"]), col("n")
+    frame = udf(lambda n: pandas.DataFrame({"b": n, "a": n + 1}), result_type="ROW<a BIGINT, b BIGINT>", func_type="pandas")
+    assert sorted(rows_of(table.select(udf(lambda n: n, result_type="BOOLEAN")(n)))) == [(False,), (True,)]
+    assert sorted(rows_of(table.map(frame(n)))) == [(0, 1), (2, 3)]
+
+
+@pytest.mark.parametrize("tasks", [None, 3])
+def test_partition_custom_chooses_the_task(env, tasks):
+    class InTurn(ds.Partitioner):
+        def open(self, _context):
+            self.turn = -1
+
+        def partition(self, _key, count):
+            self.turn += 1
+            return self.turn % count
+
+    class WithTask(ds.MapFunction):
+        def open(self, context):
+            self.task = context.get_index_of_this_subtask()
+
+        def map(self, value):
+            return value, self.task
+
+    env.set_parallelism(2)
+    numbers, count = env.from_collection(range(7)), tasks or 2
+    by_key = numbers.partition_custom(lambda key, count: key % count, lambda n: n + 1).map(WithTask())
+    in_turn = numbers.partition_custom(InTurn(), str).map(WithTask())
+    for stream in (by_key, in_turn) if tasks else ():
+        stream.set_parallelism(tasks)
+    found = collected(by_key=by_key, in_turn=in_turn)
+    assert sorted(found["by_key"]) == [(n, (n + 1) % count) for n in range(7)]
+    assert sorted(found["in_turn"]) == [(n, n % count) for n in range(7)]
+    with pytest.raises(flott.Error, match="the partitioner returned 2, but there are 2 tasks"):
+        list(numbers.partition_custom(lambda _, count: count, str).execute_and_collect())
+
+
+def test_triggers_and_lifetimes_answer_for_their_settings(env):
+    assert ds.PurgingTrigger.of(ds.CountTrigger.of(2)).can_merge() and ds.EventTimeTrigger().can_merge()
+    assert not ds.PurgingTrigger.of(ds.NeverTrigger()).can_merge() and str(ds.GlobalWindow()) == "GlobalWindow"
+    builder = ds.StateTtlConfig.Builder(ds.Time.seconds(1))
+    first = builder.set_ttl_time_characteristic(ds.StateTtlConfig.TtlTimeCharacteristic.ProcessingTime).build()
+    second = builder.set_ttl(ds.Time.seconds(2)).update_ttl_on_read_and_write().build()
+    assert [(one.get_ttl().to_milliseconds(), one.get_update_type().name) for one in (first, second)] == [
+        (1000, "OnCreateAndWrite"),
+        (2000, "OnReadAndWrite"),
+    ]
+    assert env.from_collection([1]).get_execution_config().get_parallelism() == 1
+
+
+@pytest.fixture
+def events(env, tmp_path):
+    rows = [("a", 1, 1), ("a", 2, 2), ("a", 5, 2), ("b", 3, 4), ("a", 4, 7), ("a", 6, 12), ("b", 3, 13)]
+    (file := tmp_path / "events.csv").write_text("".join(f"{k},{v},2024-01-01 00:00:{second:02}\n" for k, v, second in rows))
+    tables = StreamTableEnvironment.create(env)
+    tables.execute_sql(
+        "CREATE TABLE events (k STRING, v INT, ts TIMESTAMP(3), pt AS PROCTIME(), WATERMARK FOR ts AS ts - INTERVAL '1' SECOND) "
+        f"WITH ('connector' = 'filesystem', 'path' = '{file}', 'format' = 'csv')"
+    )
+    return tables.from_path("events")
+
+
+def test_group_windows_count_rows(events):
+    rows, k, v, w = FUNCTIONS["row_interval"], col("k"), col("v"), col("w")
+
+    def grouped(window, *keys):
+        return events.window(window.on(col("pt")).alias("w")).group_by(w, *keys)
+
+    pairs = grouped(Tumble.over(rows(2)), k).select(k, v.sum)
+    assert (pairs.get_schema().get_field_names(), sorted(rows_of(pairs))) == (["k", "EXPR$0"], [("a", 3), ("a", 9), ("b", 6)])
+    assert rows_of(grouped(Slide.over(rows(3)).every(rows(2)), k).select(v.sum + k.count, k)) == [(11, "a"), (18, "a")]
+    assert rows_of(grouped(Tumble.over("3.rows")).select(v.sum)) == [(8,), (13,)]
+    with pytest.raises(NotImplementedError, match="slides by more than its size"):
+        grouped(Slide.over(rows(2)).every(rows(3))).select(v.sum)
+    with pytest.raises(ValueError, match="has no start"):
+        grouped(Tumble.over(rows(2))).select(w.start)
+    with pytest.raises(ValueError, match="both in rows or both in time"):
+        grouped(Slide.over(rows(2)).every(lit(1).seconds)).select(v.sum)
+
+
+def test_a_group_window_takes_aggregate(events):
+    k, w, five = col("k"), col("w"), Tumble.over(lit(5).seconds).on(col("ts")).alias("w")
+    both = udaf(lambda rows: Row(len(rows), rows.iloc[:, -1].sum()), result_type="ROW<a INT, b INT>", func_type="pandas")
+    aggregated = events.drop_columns(col("pt")).window(five).group_by(w, k).aggregate(both.alias("c", "d"))
+    table = aggregated.select(k, w.end, w.rowtime.alias("time"), col("c"), col("d") + 1)
+    assert [(k, end.second, *rest) for k, end, _, *rest in sorted(rows_of(table))] == [
+        ("a", 5, 3, 9),
+        ("a", 10, 1, 5),
+        ("a", 15, 1, 7),
+        ("b", 5, 1, 4),
+        ("b", 15, 1, 4),
+    ]
+    again = table.window(Tumble.over(lit(1).minutes).on(col("time")).alias("w")).group_by(w).select(col("c").sum)
+    assert rows_of(again) == [(7,)]
+
+
+def test_fields_by_position_and_casts_to_intervals(batch):
+    table, r = batch.sql_query("SELECT CAST(ROW(2, 'x') AS ROW<p INT, q STRING>) AS r"), col("r")
+    start = lit("2024-01-01 00:00:00").to_timestamp
+    fields = table.select(r.get(0), r.get(1).upper_case, r.get(1).alias("own"))
+    assert (fields.get_schema().get_field_names(), rows_of(fields)) == (["r$_0", "_c1", "own"], [(2, "X", "x")])
+    n, millis, months = r.get(0), DataTypes.INTERVAL(DataTypes.SECOND(3)), DataTypes.INTERVAL(DataTypes.YEAR(), DataTypes.MONTH())
+    assert rows_of(table.select(start + n.cast(millis), start + n.cast(months))) == [
+        (datetime(2024, 1, 1, 0, 0, 0, 2000), datetime(2024, 3, 1))
+    ]
+
+
+def test_an_expression_has_fields_and_items(batch):
+    table = batch.sql_query("SELECT CAST(ROW(2, ARRAY[5, 6]) AS ROW<p INT, q ARRAY<INT>>) AS r, MAP['k', 7] AS m")
+    assert rows_of(table.select(table.r.p, col("r").q[2], table.m["k"])) == [(2, 6, 7)]
+    with pytest.raises(TypeError, match="no items to loop over"):
+        list(table.m)
+    with pytest.raises(NotImplementedError, match="inet_aton is not supported"):
+        table.m.inet_aton()
+
+
+def test_a_tilde_keeps_the_rows_with_null(batch):
+    table, n = batch.from_elements([(1, "a"), (2, "b"), (None, "c")], ["n", "s"]).order_by(col("s")), col("n")
+    assert letters(table.where(~(n > 1))) == letters(table.where(~n.in_(2, 3))) == "ac"
+    assert letters(table.where(FUNCTIONS["not_"](n > 1))) == letters(table.where("!(n > 1)")) == "a"
+
+
+def test_a_strategy_keeps_an_assigner_whose_result_is_not_used(env):
+    strategy = ds.WatermarkStrategy.for_monotonous_timestamps()
+    strategy.with_timestamp_assigner(lambda n, _: n)
+    windows = env.from_collection([1, 2, 11]).assign_timestamps_and_watermarks(strategy).key_by(bool)
+    assert list(windows.window(ds.TumblingEventTimeWindows.of(10)).reduce(operator.add).execute_and_collect()) == [3, 11]

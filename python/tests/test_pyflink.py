@@ -346,3 +346,7 @@ print(schema.get_field_data_type("n"), schema.get_field_data_type(1), schema.get
 print(schema, end="")
 """
     assert run(body) == ["BIGINT STRING None n", "root", " |-- n: BIGINT", " |-- s: STRING"]
+
+
+def test_it_tells_the_version_of_its_api(run):
+    assert run("from pyflink.version import __version__\nprint(__version__)") == ["2.3.0"]

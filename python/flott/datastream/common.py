@@ -105,7 +105,7 @@ class OutputTag:
         self.tag_id, self.type_info = tag_id, type_info
 
 
-@dataclass(frozen=True)
+@dataclass
 class WatermarkStrategy(Refusing):
     # None for no watermarks.
     delay_ms: int | None
@@ -126,7 +126,9 @@ class WatermarkStrategy(Refusing):
 
     def with_timestamp_assigner(self, timestamp_assigner: Any) -> WatermarkStrategy:
         """An object with `extract_timestamp`, or a function of a value and its former timestamp."""
-        return replace(self, assigner=timestamp_assigner)
+        # Programs of PyFlink may drop the result.
+        self.assigner = timestamp_assigner
+        return replace(self)
 
     def with_idleness(self, idle_timeout: Length) -> WatermarkStrategy:
         return replace(self, idle_ms=milliseconds(idle_timeout))

@@ -52,7 +52,8 @@ class StateTtlConfig(Refusing):
     def update_ttl_on_read_and_write(self) -> StateTtlConfig:
         return self.set_update_type(self.UpdateType.OnReadAndWrite)
 
-    set_ttl_time_characteristic = set_state_visibility = never_return_expired = return_expired_if_not_cleaned_up = use_processing_time = ignored
+    set_state_visibility = never_return_expired = return_expired_if_not_cleaned_up = ignored
+    set_ttl_time_characteristic = use_processing_time = ignored
     cleanup_full_snapshot = cleanup_incrementally = cleanup_in_rocksdb_compact_filter = disable_cleanup_in_background = ignored
 
 

@@ -60,6 +60,9 @@ class CountWindow(Window):
 
 @dataclass(frozen=True)
 class GlobalWindow(Window):
+    def __repr__(self) -> str:
+        return "GlobalWindow"
+
     @staticmethod
     def get() -> GlobalWindow:
         return GlobalWindow()

@@ -91,7 +91,7 @@ class Parser:
         value = self.atom()
         while self.words[0].lower() in (".", "over"):
             value = self.suffixed(value) if self.words.pop(0) == "." else value.over(col(self.take(NAME)))
-        return ~value if sign == "!" else -value if sign == "-" else value
+        return FUNCTIONS["not_"](value) if sign == "!" else -value if sign == "-" else value
 
     def arguments(self, function: str) -> list[Any]:
         """Types, units and the names of fields are plain values."""

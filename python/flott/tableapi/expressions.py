@@ -6,7 +6,7 @@ import datetime
 import re
 from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
 from flott_host.pyflink import Declaration, Row, declared
 
@@ -37,6 +37,8 @@ METHODS = """round concat if_null:IFNULL truncate starts_with:STARTSWITH ends_wi
     array_except array_intersect split map_union sha2 json_quote json_unquote list_agg:LISTAGG percentile"""
 CALLS = """current_database current_watermark to_date to_timestamp to_timestamp_ltz date_format convert_tz from_unixtime unix_timestamp row
     map_from_arrays pi e rand atan2 concat concat_ws uuid coalesce json_string lag lead timestamp_diff:TIMESTAMPDIFF"""
+# How the names of PyFlink's other methods begin. They are no fields.
+LACKING = ("as_argument", "bitmap_", "inet_", "object_update")
 UNITS = {"milli": 1, "second": 1000, "minute": 60_000, "hour": 3_600_000, "day": 86_400_000, "week": 604_800_000}
 MONTHS = {"month": 1, "quarter": 3, "year": 12}
 
@@ -99,6 +101,16 @@ class Expression(Refusing):
     def __bool__(self) -> bool:
         raise TypeError("an expression has no truth value; write & for and, | for or, and ~ for not, with parentheses")
 
+    def __iter__(self) -> NoReturn:
+        # Python would call `__getitem__` without end.
+        raise TypeError("an expression has no items to loop over")
+
+    def __getattr__(self, name: str) -> Any:
+        """A field of a row."""
+        if name.startswith("_") or name.startswith(LACKING) or hasattr(Expression, name):
+            return Refusing.__dict__["__getattr__"](self, name)
+        return self.get(name)
+
     def __add__(self, other: object) -> Expression:
         return plus(self, other)
 
@@ -111,10 +123,12 @@ class Expression(Refusing):
     __and__ = __rand__ = infix("({} AND {})")
     __or__ = __ror__ = infix("({} OR {})")
     __mod__, __rmod__, __pow__, __rpow__ = map(infix, ["MOD({}, {})", "MOD({1}, {0})", "POWER({}, {})", "POWER({1}, {0})"])
-    __invert__, __neg__, __abs__ = map(infix, ["(NOT {})", "(- {})", "ABS({})"])
+    # Unlike `not_`, PyFlink's ~ makes TRUE of NULL.
+    __invert__, __neg__, __abs__ = map(infix, ["({} IS NOT TRUE)", "(- {})", "ABS({})"])
     between, not_between = infix("({} BETWEEN {} AND {})"), infix("({} NOT BETWEEN {} AND {})")
     then, similar, position = infix("CASE WHEN {} THEN {} ELSE {} END"), infix("({} SIMILAR TO {})"), infix("POSITION({} IN {})")
-    at, extract = infix("{}[{}]"), infix("EXTRACT({1} FROM {0})")
+    at = __getitem__ = infix("{}[{}]")
+    extract = infix("EXTRACT({1} FROM {0})")
     is_null, is_not_null, is_true = map(suffix, ["({} IS NULL)", "({} IS NOT NULL)", "({} IS TRUE)"])
     is_false, is_not_true, is_not_false = map(suffix, ["({} IS FALSE)", "({} IS NOT TRUE)", "({} IS NOT FALSE)"])
     to_date, to_time, to_timestamp = map(suffix, ["CAST({} AS DATE)", "CAST({} AS TIME)", "CAST({} AS TIMESTAMP(3))"])
@@ -144,9 +158,9 @@ class Expression(Refusing):
         table = getattr(elements[0], "_view", None)
         return Expression(f"({self._sql} IN ({f'SELECT * FROM {table}' if table else ', '.join(map(text_of, elements))}))")
 
-    def get(self, name_or_index: str) -> Expression:
-        if not isinstance(name_or_index, str):
-            raise Unsupported("Expression.get by position is not supported; name the field")
+    def get(self, name_or_index: str | int) -> Expression:
+        if isinstance(name_or_index, int):
+            return Expression(f"({self._sql})[{name_or_index + 1}]", [f"{name}$_{name_or_index}" for name in self._names[:1]])
         return Expression(f"({self._sql}).{identifier(name_or_index)}", ["$".join([*self._names[:1], name_or_index])])
 
     @property

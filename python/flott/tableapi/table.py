@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from flott_host.pyflink import Declaration
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from .environment import TableEnvironment
 
 Windows = Sequence[GroupWindow | OverWindow]
+WINDOW_PROPERTY = re.compile(f"{OF_WINDOW}([^{OF_WINDOW}]*){OF_WINDOW}([A-Z]+)")
 
 
 def expression(field: object) -> Expression:
@@ -33,7 +34,9 @@ def expression(field: object) -> Expression:
     return field if isinstance(field, Expression) else lit(field)
 
 
-def select_list(fields: Sequence[object], windows: Windows = (), is_grouped: bool = False) -> str:
+def named(fields: Sequence[object], windows: Windows = (), is_grouped: bool = False) -> list[tuple[str, str]]:
+    """The text and the quoted name of each column."""
+
     def of_window(found: re.Match[str]) -> str:
         window = next((one for one in windows if one._alias == found[1]), None)
         if window is None:
@@ -44,9 +47,13 @@ def select_list(fields: Sequence[object], windows: Windows = (), is_grouped: boo
     for at, one in enumerate(map(expression, fields)):
         name = one._names[0] if one._names else f"EXPR${unnamed}" if is_grouped else f"_c{at}"
         unnamed += "(" in one._sql or OF_WINDOW in one._sql
-        sql = re.sub(f"{OF_WINDOW}([^{OF_WINDOW}]*){OF_WINDOW}([A-Z]+)", of_window, one._sql)
-        items.append(sql if sql == "*" else f"{sql} AS {identifier(name)}")
-    return ", ".join(items)
+        sql = WINDOW_PROPERTY.sub(of_window, one._sql)
+        items.append((sql, identifier(name)))
+    return items
+
+
+def listed(columns: Iterable[tuple[str, str]]) -> str:
+    return ", ".join(sql if sql == "*" else f"{sql} AS {name}" for sql, name in columns)
 
 
 def is_of_strings(sign: str, error: Error) -> bool:
@@ -220,7 +227,7 @@ class Table(Refusing):
         expanded = [one for field in all_read(fields) for one in self._expanded(field)]
         if self._order:
             expanded = [own for one in expanded for own in (map(col, self._names()) if one._sql == "*" else [one])]
-        return self._row_by_row(select_list(expanded))
+        return self._row_by_row(listed(named(expanded)))
 
     def alias(self, *fields: str) -> Table:
         names = self._names()
@@ -282,12 +289,12 @@ class Table(Refusing):
     def full_outer_join(self, right: Table, join_predicate: Expression | str) -> Table:
         return self._join("FULL", right, join_predicate)
 
-    def _call(self, function: Expression | str | Declaration | OfRow) -> Expression:
-        """A function that is given without arguments gets the whole row."""
+    def _call(self, function: Expression | str | Declaration | OfRow, without: str = "") -> Expression:
+        """A function that is given without arguments gets the whole row, but not the time of a window."""
         if isinstance(function, Expression | str):
             return expression(read(function))
         declaration, names = function if isinstance(function, OfRow) else (function, ())
-        columns = self._schema._columns
+        columns = [one for one in self._schema._columns if identifier(one.name) != without]
         types = ", ".join(f"{identifier(one.name)} {one.type}" for one in columns)
         row = f"CAST(ROW({', '.join(identifier(one.name) for one in columns)}) AS ROW<{types}>)"
         called = call(declaration, Expression(row))
@@ -321,7 +328,7 @@ class Table(Refusing):
         return self.select(called.alias("$row"))._flattened(called._names)
 
     def aggregate(self, func: Any) -> Table:
-        return self.group_by().aggregate(func)
+        return self.group_by().aggregate(func)  # type: ignore[no-any-return]
 
     def flat_aggregate(self, func: Any) -> Table:
         return self.group_by().flat_aggregate(func)
@@ -414,12 +421,20 @@ class GroupedTable(Refusing):
         if computed := [key for key in self._keys if key._names and key._sql != identifier(key._names[0])]:
             table = table.add_or_replace_columns(*computed)
         keys = [identifier(key._names[0]) if key._names else key._sql for key in self._keys]
+        columns = named(all_read(fields), self._windows, bool(keys))
+        if self._windows and isinstance(window := self._windows[0], GroupWindow) and window._counts_rows():
+            # The keys are columns of a match too, so the measures need other names.
+            own, parts = [f"`$measure{at}`" for at in range(len(columns))], [key for key in keys if key != window._alias]
+            partition = f"PARTITION BY {', '.join(parts)} " if parts else ""
+            measures = listed(zip((sql for sql, _ in columns), own, strict=True))
+            match = f"MATCH_RECOGNIZE ({partition}ORDER BY {window._time} MEASURES {measures} {window._pattern()})"
+            return table._then(f"SELECT {listed(zip(own, (name for _, name in columns), strict=True))} FROM {table} {match}")
         groups = f" GROUP BY {', '.join(windows.get(key, key) for key in keys)}" if keys else ""
-        return table._then(f"SELECT {select_list(all_read(fields), self._windows, bool(keys))} FROM {table}{groups}")
+        return table._then(f"SELECT {listed(columns)} FROM {table}{groups}")
 
-    def aggregate(self, func: Any) -> Table:
-        if self._windows:
-            raise Unsupported("aggregate over a window is not supported; call the function in select")
+    def aggregate(self, func: Any) -> Any:
+        if self._windows and isinstance(window := self._windows[0], GroupWindow):
+            return AggregatedWindows(self, self._table._call(func, window._time))
         called = self._table._call(func)
         return self.select(*(col(key._names[0]) for key in self._keys), called.alias("$row"))._flattened(called._names)
 
@@ -433,6 +448,23 @@ class GroupedTable(Refusing):
         names = ", ".join(map(identifier, [*called._names, *own[len(called._names) :]]))
         selected = ", ".join([*map(str, keys), "`$rows`.*"])
         return arrays._then(f"SELECT {selected} FROM {arrays} CROSS JOIN UNNEST(`$array`) AS `$rows`({names})")
+
+
+class AggregatedWindows(Refusing):
+    """Only `select` tells which properties of the window are needed."""
+
+    def __init__(self, groups: GroupedTable, called: Expression) -> None:
+        self._groups, self._called = groups, called
+
+    def select(self, *fields: Expression | str) -> Table:
+        groups, chosen = self._groups, [expression(one) for one in all_read(fields)]
+        if any(one._sql == "*" for one in chosen):
+            raise ValueError("the aggregate of a window has no *; name its columns")
+        used = {found[0]: f"${found[2]}" for one in chosen for found in WINDOW_PROPERTY.finditer(one._sql)}
+        keys = [col(key._names[0]) for key in groups._keys if key._sql != groups._windows[0]._alias]
+        rows = groups.select(*keys, *(Expression(sql, [name]) for sql, name in used.items()), self._called.alias("$row"))
+        outer = [Expression(WINDOW_PROPERTY.sub(lambda found: identifier(used[found[0]]), one._sql), one._names) for one in chosen]
+        return rows._flattened(self._called._names).select(*outer)
 
 
 class StatementSet(Refusing):

@@ -14,8 +14,8 @@ class GroupWindow(Refusing):
     function = ""
 
     def __init__(self, length: Expression | str) -> None:
-        if not read(length)._sql.startswith("INTERVAL"):
-            raise Unsupported("a group window by a count of rows is not supported; use count_window of a DataStream")
+        if not read(length)._sql.startswith("INTERVAL") and read(length)._value != "ROW":
+            raise ValueError(f"{length} is no length of a window; write lit(N).seconds or row_interval(N)")
         self._lengths, self._time, self._alias = [read(length)], "", ""
 
     @classmethod
@@ -30,7 +30,24 @@ class GroupWindow(Refusing):
         self._alias = identifier(alias)
         return self
 
+    def _counts_rows(self) -> bool:
+        if len(kinds := {one._value == "ROW" for one in self._lengths}) > 1:
+            raise ValueError("the size and the slide of a window are both in rows or both in time")
+        return True in kinds
+
+    def _pattern(self) -> str:
+        """The end of a MATCH_RECOGNIZE, each of whose matches is one window of rows."""
+        slide, size = int(self._lengths[0]._sql), int(self._lengths[-1]._sql)
+        if min(slide, size) < 1 or isinstance(self, Session):
+            raise ValueError("a window by a count of rows tumbles or slides by at least one row")
+        if slide > size:
+            raise Unsupported("a window of rows that slides by more than its size is not supported; use count_window of a DataStream")
+        skip, rest = ("PAST LAST ROW", "") if slide == size else ("TO FIRST `$rest`", f" `$rest`{{{size - slide}}}")
+        return f"AFTER MATCH SKIP {skip} PATTERN (`$first`{{{slide}}}{rest}) DEFINE `$first` AS TRUE"
+
     def _sql(self, property: str = "") -> str:
+        if property and self._counts_rows():
+            raise ValueError(f"a window by a count of rows has no {property.lower()}")
         return f"{self.function}{'_' if property else ''}{property}({', '.join([self._time, *map(str, self._lengths)])})"
 
 
