@@ -936,6 +936,8 @@ def test_an_expression_has_fields_and_items(batch):
         list(table.m)
     with pytest.raises(NotImplementedError, match="inet_aton is not supported"):
         table.m.inet_aton()
+    with pytest.raises(TypeError, match="leave out the parentheses"):
+        table.m.count()
 
 
 def test_a_tilde_keeps_the_rows_with_null(batch):

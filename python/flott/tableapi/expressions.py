@@ -37,8 +37,6 @@ METHODS = """round concat if_null:IFNULL truncate starts_with:STARTSWITH ends_wi
     array_except array_intersect split map_union sha2 json_quote json_unquote list_agg:LISTAGG percentile"""
 CALLS = """current_database current_watermark to_date to_timestamp to_timestamp_ltz date_format convert_tz from_unixtime unix_timestamp row
     map_from_arrays pi e rand atan2 concat concat_ws uuid coalesce json_string lag lead timestamp_diff:TIMESTAMPDIFF"""
-# How the names of PyFlink's other methods begin. They are no fields.
-LACKING = ("as_argument", "bitmap_", "inet_", "object_update")
 UNITS = {"milli": 1, "second": 1000, "minute": 60_000, "hour": 3_600_000, "day": 86_400_000, "week": 604_800_000}
 MONTHS = {"month": 1, "quarter": 3, "year": 12}
 
@@ -107,9 +105,14 @@ class Expression(Refusing):
 
     def __getattr__(self, name: str) -> Any:
         """A field of a row."""
-        if name.startswith("_") or name.startswith(LACKING) or hasattr(Expression, name):
+        if name.startswith("_") or hasattr(Expression, name):
             return Refusing.__dict__["__getattr__"](self, name)
         return self.get(name)
+
+    def __call__(self, *_: object, **__: object) -> NoReturn:
+        if field := re.search(r"\)\.`(\w+)`$", self._sql):
+            raise Unsupported(f"Expression.{field[1]} is not supported")
+        raise TypeError(f"the expression {self._sql} is no method; leave out the parentheses")
 
     def __add__(self, other: object) -> Expression:
         return plus(self, other)
