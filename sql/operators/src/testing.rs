@@ -105,6 +105,14 @@ impl Rig {
         state: Rc<MemoryState>,
         make: impl Fn(&OperatorContext) -> Op + Send + Sync + 'static,
     ) -> Self {
+        Rig::with_settings(state, Settings::default(), make)
+    }
+
+    fn with_settings<Op: ColumnarOperator>(
+        state: Rc<MemoryState>,
+        settings: Settings,
+        make: impl Fn(&OperatorContext) -> Op + Send + Sync + 'static,
+    ) -> Self {
         let (env, output) = (StreamEnv::new(), Arc::new(Mutex::new(Vec::new())));
         let input = DataStream::<u8>::of(env.clone(), env.add_node("input", Vec::new(), Arc::new(Unbuilt)));
         let input = input.to_changes(|_| ChangeBatch::new(0, Vec::new())).global();
@@ -112,7 +120,7 @@ impl Rig {
             (input.transform("tested", move |ctx| Ok(make(ctx))).uid("tested"), output.clone());
         tested.transform("capture", move |_| Ok(Capture(lines.clone())));
         let program = env.compile("test").unwrap();
-        let mut ctx = TaskContext::new("test", "tested", 0, 1, 128, Settings::default());
+        let mut ctx = TaskContext::new("test", "tested", 0, 1, 128, settings);
         ctx.snapshots = Snapshots::new(state.clone(), false);
         let (ctx, vertex) = (Rc::new(ctx), program.graph.vertices.last().unwrap().id);
         let mut task = program.build_task(vertex, &ctx, &mut |_| Vec::new()).unwrap().task;

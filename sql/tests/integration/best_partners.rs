@@ -69,3 +69,15 @@ fn a_rank_has_all_partners_that_tie() {
         of("RANK", "TIMESTAMPDIFF(SECOND, b.ts, a.ts)", 1),
     ]);
 }
+
+#[test]
+fn an_interval_join_has_the_best_partners_within_its_bounds() {
+    let near = format!("ON {KEY} AND b.ts BETWEEN a.ts - INTERVAL '8' SECOND AND a.ts + INTERVAL '1' SECOND");
+    let queries = [
+        first(&format!("t a LEFT JOIN u b {near}"), "PARTITION BY a.id ORDER BY b.ts DESC, b.id", 1),
+        first(&format!("t a JOIN u b {near} AND b.x > a.x"), "PARTITION BY a.id ORDER BY b.m, b.id", 2),
+        format!("SELECT DISTINCT a.id FROM t a JOIN u b {near} AND b.s <> a.s"),
+        format!("SELECT b.id, MIN(a.x), MAX(a.d) FROM t a RIGHT JOIN u b {near} GROUP BY b.id"),
+    ];
+    crate::pairs::check(&queries, "IntervalJoin", &[&STREAMING, &FOUR_TASKS]);
+}

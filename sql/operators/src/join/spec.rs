@@ -44,6 +44,9 @@ pub struct StreamingJoin {
     /// The partners that the reader needs, if it [may prune](Self::may_prune). It is set for each start.
     #[serde(skip)]
     pub best: Option<Box<Best>>,
+    /// Whether the operands of its condition are the times of its interval. They then serve only `best`, since slices do the search.
+    #[serde(skip)]
+    pub has_time_operands: bool,
     /// Makes a left join a semi join. Its right input has only inserts, and the retractions of its left one do not vary.
     /// An interval join can only be `Unmatched`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,6 +78,7 @@ impl StreamingJoin {
             has_shortest_ttl: false,
             null_tested: None,
             best: None,
+            has_time_operands: false,
             semi: None,
             extremes: Vec::new(),
             set: None,
@@ -96,7 +100,7 @@ impl StreamingJoin {
 
     /// Whether each pair that it emits stands for good.
     pub fn may_prune(&self) -> bool {
-        self.semi.is_none() && self.set.is_none() && self.expiry.is_none() && self.retracts == [false; 2]
+        self.semi.is_none() && self.set.is_none() && self.retracts == [false; 2]
     }
 
     pub(super) fn pruning(&self) -> Option<(&Best, &Arc<dyn Condition>)> {
@@ -153,7 +157,8 @@ impl StreamingJoin {
     pub(super) fn search(&self, ctx: &OperatorContext, side: usize) -> Option<Search> {
         let condition =
             self.shape.condition.as_ref().filter(|on| on.has_operands() || on.branch_count() > 0)?;
-        (self.set != Some(side)).then(|| Search::new(ctx, side, condition.clone(), self.partners(side)))
+        (self.set != Some(side) && !self.has_time_operands)
+            .then(|| Search::new(ctx, side, condition.clone(), self.partners(side)))
     }
 
     pub(super) fn layout(&self, side: usize) -> Layout {

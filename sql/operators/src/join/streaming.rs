@@ -130,7 +130,7 @@ impl Spec for StreamingJoin {
             sides: [side(0, "left")?, side(1, "right")?],
             partners: [0, 1].map(|at| spec.partners(at)),
             searches: [0, 1].map(|at| spec.search(ctx, at)),
-            kept: (spec.pruning().filter(|(best, _)| ttl.of(best.side).is_none()))
+            kept: (spec.pruning().filter(|(best, _)| ttl.of(best.side).is_none() && self.expiry.is_none()))
                 .map(|(best, condition)| Kept::new(ctx, (best, condition), spec.partners(best.side))),
             rounds: Default::default(),
             spec,

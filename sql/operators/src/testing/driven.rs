@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput};
-use flott_dataflow::context::OperatorContext;
+use flott_dataflow::context::{OperatorContext, Settings};
 use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::harness::memory::{MemoryKind, MemorySnapshot, MemoryState};
 use flott_dataflow::stage::Flow;
@@ -116,7 +116,12 @@ impl Driven {
         };
         let input = Arc::new(AtomicUsize::new(0));
         let switch: Arc<dyn Spec> = Arc::new(Switch(spec.clone(), input.clone()));
-        let rig = Rig::with_state(state, move |ctx| {
+        let mut settings = Settings::default();
+        // These backends have no pool for leases.
+        if let MemoryKind::Fetching { budget_bytes } = kind {
+            settings.operator_memory_bytes = budget_bytes;
+        }
+        let rig = Rig::with_settings(state, settings, move |ctx| {
             ctx.task.set_now_ms(now_ms);
             let signature =
                 Signature { layout: String::new(), lineage: String::new(), accepts_change: false };

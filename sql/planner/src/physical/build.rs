@@ -269,10 +269,18 @@ impl Plan {
             // A row that needs one partner searches for it even by its time.
             test = without(&[])?;
         }
-        if let Some(spec) = passing::join(operator, &test, node, name, &self.settings) {
+        let mut operator = operator.clone();
+        if let Operator::Join { spec, .. } = &mut operator
+            && spec.best.is_some()
+            && spec.expiry.is_some()
+            && !test.strict.as_ref().is_some_and(|on| on.has_operands() || on.branch_count() > 0)
+        {
+            (test, spec.has_time_operands) = (without(&[])?, true);
+        }
+        if let Some(spec) = passing::join(&operator, &test, node, name, &self.settings) {
             return Ok((Box::new(move |_| Ok(spec.clone())), BadPairs::Counted));
         }
-        let (operator, shape, sends) = (operator.clone(), shape.clone(), test.sends_letters());
+        let (shape, sends) = (shape.clone(), test.sends_letters());
         let make = move |ctx: &OperatorContext| {
             operator.with_shape(test.shape(&shape, ctx)).ok_or_else(|| Error::internal("a join has no shape"))
         };
