@@ -311,6 +311,13 @@ QUERIES = [
     ("best: those rows in batch mode", "batch", LAST_OTHERS),
     ("best: the extremes of the earlier rows with another value", "hot", EXTREMES.format("b.ts < a.ts AND b.s <> a.s")),
     ("best: those extremes in batch mode", "batch", EXTREMES.format("b.ts < a.ts AND b.s <> a.s")),
+    ("best: the last larger value past the budget", "BUDGET", LARGER_BEFORE),
+    (
+        "best: the last partner of a day, in an interval join",
+        "hot",
+        f"SELECT k, n FROM (SELECT a.k, b.n, {LATEST} AS r FROM {PAIRS} AND b.ts <= a.ts AND {DAY}) WHERE r = 1",
+    ),
+    ("best: `DISTINCT` over such a join", "hot", f"SELECT DISTINCT a.ts FROM {PAIRS} AND b.ts <= a.ts AND {DAY} AND b.s <> a.s"),
     ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same beside a narrow inequality", "even", f"{WATCHED} AND b.n < 3 - a.n"),
     ("words: the first join of changes", "changes", WATCHED),

@@ -11,7 +11,7 @@ use flott_types::Type;
 
 use crate::row::token::skip_value;
 use crate::row::{Encoder, Output};
-use crate::state::{bundles_of, partition_key, position_of, split_group, split_stamp, unbundle};
+use crate::state::{Routing, bundles_of, position_of, split_group, split_stamp, unbundle};
 
 const BATCH_ROWS: usize = 1024;
 const BATCH_BYTES: usize = 4 << 20;
@@ -34,6 +34,7 @@ pub trait Stored {
 pub struct View {
     pub keys: usize,
     pub types: Vec<Type>,
+    pub routing: Routing,
     read: Box<Read>,
 }
 
@@ -54,13 +55,13 @@ impl View {
         types: Vec<Type>,
         read: impl Fn(&KeyGroup<'_>, Emit<'_>) -> Result<()> + 'static,
     ) -> Self {
-        View { keys, types, read: Box::new(read) }
+        View { keys, types, routing: Routing::ALL_KEYS, read: Box::new(read) }
     }
 
     /// The key group and the encoding of a key, given as one row of its columns.
-    pub fn locate(key: &[ArrayRef], key_groups: u32) -> Result<(u16, Vec<u8>)> {
+    pub fn locate(&self, key: &[ArrayRef], key_groups: u32) -> Result<(u16, Vec<u8>)> {
         let (hashed, mut hashes, mut bytes) =
-            (partition_key(key.iter().map(|column| column.data_type().clone())), Vec::new(), Vec::new());
+            (self.routing.key(key.iter().map(|column| column.data_type().clone())), Vec::new(), Vec::new());
         key_hashes(&ChangeBatch::new(1, key.to_vec())?, &hashed, &mut hashes)?;
         Encoder::of_keys(key).put(0, &mut bytes);
         Ok((group_of(hashes[0], key_groups), bytes))

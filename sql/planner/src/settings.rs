@@ -197,6 +197,8 @@ impl Revision {
     pub(crate) const SPLITS_SETS: Revision = Revision(27);
     /// The first rows beside a `<>` make no pairs, and an equality is a key behind `NOT` or `IF` too.
     pub(crate) const SKIPS_EQUAL_ROWS: Revision = Revision(28);
+    /// The windows of a key leave an aggregate, a top-N or a join in order of time.
+    pub(crate) const ORDERS_WINDOWS: Revision = Revision(29);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -206,7 +208,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::SKIPS_EQUAL_ROWS
+        Revision::ORDERS_WINDOWS
     }
 }
 
@@ -330,6 +332,10 @@ impl PlannerSettings {
     /// another zero than it was added with.
     pub(crate) fn copies_key(&self, ty: &Type) -> bool {
         has_floats(ty) && self.revision >= Revision::EXACT_FLOATS && self.guards_changes()
+    }
+
+    pub(crate) fn orders_windows(&self) -> bool {
+        self.revision >= Revision::ORDERS_WINDOWS && self.guards_changes()
     }
 
     pub(crate) fn closes_keys(&self) -> bool {

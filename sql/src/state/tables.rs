@@ -107,7 +107,7 @@ impl StateTable {
     /// `key` has one row of each key column.
     pub fn locate(&self, key: &[ArrayRef], key_groups: u32) -> Result<Wanted> {
         match &self.rows {
-            Rows::Sql(..) => View::locate(key, key_groups).map(|(group, bytes)| (Some(group), bytes)),
+            Rows::Sql(view, ..) => view.locate(key, key_groups).map(|(group, bytes)| (Some(group), bytes)),
             Rows::Typed(typed) => Ok((None, typed.prefix(&key[0])?)),
         }
     }

@@ -93,3 +93,49 @@ fn only_the_results_of_windows_close_a_key() {
         in_each_way(query, &ways, &|way| same_rows(&wanted, &way.table(TABLES, query)?))
     });
 }
+
+#[test]
+fn the_windows_of_a_key_leave_in_order_of_time() {
+    // One watermark closes all windows.
+    let tables =
+        TABLES.replace("ts - INTERVAL '1' SECOND", "ts - INTERVAL '1' HOUR").replace("'2000'", "'1000000'");
+    let [tumbling, stepping] =
+        ["TUMBLE(TABLE t, DESCRIPTOR(ts)", "CUMULATE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' SECOND"]
+            .map(|start| format!("FROM {start}, INTERVAL '3' SECOND)"));
+    let top = |partition: &str, limit: usize| {
+        format!(
+            "FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY {partition} ORDER BY v, k) AS r FROM hops) WHERE r <= {limit}"
+        )
+    };
+    let windows = [
+        format!("k, window_end AS e, COUNT(DISTINCT n) AS v {tumbling} GROUP BY k, window_start, window_end"),
+        format!("0 AS k, window_end AS e, COUNT(DISTINCT n) AS v {tumbling} GROUP BY window_start, window_end"),
+        format!("k, window_end AS e, LISTAGG(DISTINCT CAST(n AS STRING)) AS v {stepping} GROUP BY k, window_start, window_end"),
+        format!("k, window_end AS e, COUNT(DISTINCT n) AS v {tumbling} GROUP BY k, window_start, window_end, SECOND(window_end)"),
+        format!("COALESCE(k, 9) AS k, window_end AS e, SUM(n) AS v {tumbling} GROUP BY window_start, window_end, ROLLUP(k)"),
+        "k, TUMBLE_END(ts, INTERVAL '9' SECOND) AS e, COUNT(DISTINCT n) AS v FROM t GROUP BY k, TUMBLE(ts, INTERVAL '9' SECOND)".into(),
+        "n AS k, window_end AS e, COUNT(DISTINCT k) AS v FROM SESSION(TABLE t PARTITION BY n, DESCRIPTOR(ts), INTERVAL '4' SECOND) GROUP BY n, window_start, window_end".into(),
+        "k, e, v FROM hops".into(),
+        "k, e, v FROM steps".into(),
+        "n AS k, e, v FROM visits".into(),
+        "0 AS k, e, SUM(v) AS v FROM steps GROUP BY e".into(),
+        format!("r AS k, e, v {}", top("e", 3)),
+        format!("r AS k, e, v {}", top("s, e", 90)),
+        format!("k, e, v {}", top("k, e", 1)),
+        "a.k, a.e, r.v FROM a JOIN rare r ON a.k = r.k AND a.s = r.s".into(),
+        "a.k, a.e, r.v FROM a LEFT JOIN rare r ON a.k = r.k AND a.s = r.s".into(),
+        "r.k, r.s AS e, a.v FROM rare r LEFT JOIN (SELECT * FROM a WHERE v > 25) a ON a.k = r.k AND a.s = r.s".into(),
+    ];
+    check_all("windows", &windows, |windows| {
+        let query =
+            format!("SELECT k, LISTAGG(CAST(e AS STRING), '|'), COUNT(v) FROM (SELECT {windows}) GROUP BY k");
+        in_each_way(&query, &[&STREAMING, &SINGLE_ROWS, &TINY_BUDGET], &|way| {
+            let rows = way.table(&tables, &query)?;
+            let ends = |row: &String| {
+                Vec::from_iter(row.match_indices("1970").map(|(at, _)| row[at..at + 19].to_string()))
+            };
+            assert!(rows.iter().any(|row| ends(row).len() > 3), "{query}: {rows:?}");
+            rows.iter().find(|row| !ends(row).is_sorted()).map_or(Ok(()), |row| Err(row.clone()))
+        })
+    });
+}

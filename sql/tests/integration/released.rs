@@ -1,6 +1,7 @@
 //! Frozen checkpoints from the middle of a job's input. Each `output.txt` is that of a run without a restore.
 
 use std::process::Command;
+use std::sync::Mutex;
 
 use crate::harness::{check_all, same_rows};
 use crate::user_functions::tool;
@@ -9,7 +10,9 @@ fn restores_and_rescales(sample: &str, flags: &[&str]) {
     restores_from(sample, "checkpoint", flags);
 }
 
-fn restores_from(sample: &str, checkpoint: &str, flags: &[&str]) {
+/// Returns what the runs have said.
+fn restores_from(sample: &str, checkpoint: &str, flags: &[&str]) -> String {
+    let said = Mutex::new(String::new());
     let folder = format!("{}/tests/released/{sample}", flott_testing::crate_folder());
     check_all("restores", &[("hashmap", "1"), ("rocksdb", "3")], |(backend, tasks)| {
         let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
@@ -21,12 +24,14 @@ fn restores_from(sample: &str, checkpoint: &str, flags: &[&str]) {
             .output()
             .unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        said.lock().unwrap().push_str(&String::from_utf8_lossy(&output.stderr));
         let rows = |text: &str| {
             Vec::from_iter(text.lines().filter_map(|line| Some(line.split_once("+I")?.1.to_owned())))
         };
         let wanted = std::fs::read_to_string(format!("{folder}/output.txt")).unwrap();
         same_rows(&rows(&wanted), &rows(&String::from_utf8_lossy(&output.stdout)))
     });
+    said.into_inner().unwrap()
 }
 
 #[test]
@@ -84,5 +89,20 @@ fn patterns_aggregates_and_former_windows() {
 fn distinct_counts_and_accumulators_of_java() {
     if let Some(jar) = tool("jar") {
         restores_and_rescales("distinct", &["--var", &format!("JAR={jar}")]);
+    }
+}
+
+/// In `former`, the window of a key chose its key group too.
+#[test]
+fn windows_among_keys() {
+    for checkpoint in ["checkpoint", "former"] {
+        for edit in ["EDIT=", "EDIT=AS edited"] {
+            let warnings = restores_from("windows", checkpoint, &["--var", edit]);
+            assert_eq!(
+                warnings.contains("windows can overtake each other"),
+                checkpoint == "former",
+                "{warnings}"
+            );
+        }
     }
 }

@@ -243,7 +243,8 @@ impl Grouping {
 
     fn take(&mut self, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let (mut batch, mut deadlines) = self.spec.emit.admit(batch, self.spec.keys, &self.clock)?;
-        let mut slots = Keys::of(&batch, self.spec.keys, &self.ctx)?.slots(&mut self.groups)?;
+        let mut slots = Keys::routed(&batch, (self.spec.keys, self.spec.emit.routing()), &self.ctx)?
+            .slots(&mut self.groups)?;
         self.groups.fetch()?;
         self.deadlines.set_for_new(&self.groups, &slots, deadlines.as_deref())?;
         if self.spec.retracts {

@@ -37,7 +37,7 @@ struct Firing {
     group: u16,
     time: i64,
     built: Hashed,
-    /// Pages of the larger side that were read to compare sizes.
+    /// Pages of the larger side that were read to compare sizes. The earliest is the last.
     pages: Vec<Vec<u8>>,
     /// The page being probed, and how many of its bytes are done.
     page: (Vec<u8>, usize),
@@ -67,7 +67,8 @@ impl Joining {
         let mut due =
             BinaryHeap::from_iter(self.clock.groups().filter_map(|group| due_of(&self.rows, group)));
         let Some(Reverse((mut time, mut group))) = due.pop() else { return Ok(None) };
-        // The key includes the window, so small windows are joined together.
+        // The key includes the window, so small windows are joined together. But padded rows would follow those of later windows.
+        let may_mix = self.spec.shape.outer == [false; 2] || self.spec.emit.routing().has_all_keys();
         let mut firsts = [Vec::new(), Vec::new()];
         loop {
             for (log, page) in self.rows.iter_mut().zip(&mut firsts) {
@@ -78,7 +79,9 @@ impl Joining {
                 break;
             }
             due.extend(next);
-            let Some(Reverse(next)) = due.pop() else { break };
+            let Some(Reverse(next)) = due.pop().filter(|Reverse(next)| may_mix || next.0 == time) else {
+                break;
+            };
             (time, group) = next;
         }
         let mut bytes = firsts.each_ref().map(Vec::len);
@@ -95,6 +98,7 @@ impl Joining {
         let mut builder = HashBuilder::default();
         pages[smaller].drain(..).for_each(|page| pairs(&page).for_each(|(key, rest)| builder.add(key, rest)));
         let built = builder.finish(&self.spec.shape, smaller)?;
+        pages[1 - smaller].reverse();
         let (pages, rows) =
             (std::mem::take(&mut pages[1 - smaller]), Output::new(&self.spec.shape.types[1 - smaller]));
         Ok(Some(Firing { group, time, built, pages, page: Default::default(), rows, probe: None }))
@@ -105,8 +109,10 @@ impl Stateful for Joining {
     fn process(&mut self, input: usize, batch: ChangeBatch, _out: &mut ColumnarOutput<'_>) -> Result<()> {
         let count = self.spec.shape.keys();
         let (batch, deadlines) = self.spec.emit.admit(batch, count, &self.clock)?;
-        let (keys, rest) =
-            (Keys::of(&batch, count, &self.ctx)?, Encoder::of_values(&batch.columns()[count..]));
+        let (keys, rest) = (
+            Keys::routed(&batch, (count, self.spec.emit.routing()), &self.ctx)?,
+            Encoder::of_values(&batch.columns()[count..]),
+        );
         let mut buffer = Vec::new();
         deadlines.into_iter().flatten().enumerate().try_for_each(|(row, deadline)| {
             self.rows[input].push(keys.group(row), deadline, |chunk| {

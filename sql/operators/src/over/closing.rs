@@ -4,7 +4,7 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 
-use crate::state::{Clock, Deadlines, Emit, RecordTable};
+use crate::state::{Clock, Deadlines, Emit, RecordTable, Routing};
 use crate::window::Delay;
 
 pub struct Closing {
@@ -17,7 +17,10 @@ pub struct Closing {
 
 impl Closing {
     pub fn open(ctx: &OperatorContext, (column, delay): (usize, Delay)) -> Result<Self> {
-        let (emit, timers) = (Emit::AtWatermark { column, delay }, Deadlines::bundling(ctx, "windows")?);
+        let (emit, timers) = (
+            Emit::AtWatermark { column, delay, routing: Routing::ALL_KEYS },
+            Deadlines::bundling(ctx, "windows")?,
+        );
         Ok(Closing { emit, clock: Clock::open(ctx)?, timers, deadlines: Vec::new() })
     }
 

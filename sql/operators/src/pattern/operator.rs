@@ -12,7 +12,7 @@ use super::sorter::{Sorter, Waiting};
 use super::spec::{Recognize, Timing};
 use crate::row::token::{NULL, items, put_bytes, put_int};
 use crate::row::{Encoder, times};
-use crate::state::{Clock, KeyList, Keys, Listing, Maxima, RowsByKey, TimeLog, Ttl};
+use crate::state::{Clock, KeyList, Keys, Listing, Maxima, Routing, RowsByKey, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// A timer that only frees state is late by up to this, so that many keys share a chunk of timers.
@@ -218,7 +218,8 @@ impl Stateful for Recognizing {
         let all_times = match spec.timing {
             Timing::Event(column) => {
                 let all = times(&batch.columns()[column])?;
-                batch = self.clock.drop_late(batch, spec.keys.len(), &all, |time| time)?;
+                batch =
+                    self.clock.drop_late(batch, (spec.keys.len(), Routing::ALL_KEYS), &all, |time| time)?;
                 times(&batch.columns()[column])?
             }
             Timing::Processing => {

@@ -147,7 +147,7 @@ impl LongTops {
 impl Stateful for LongTops {
     fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let (batch, deadlines) = self.spec.emit.admit(batch, self.spec.keys, &self.clock)?;
-        let keys = Keys::of(&batch, self.spec.keys, &self.ctx)?;
+        let keys = Keys::routed(&batch, (self.spec.keys, self.spec.emit.routing()), &self.ctx)?;
         let slots = keys.for_rows(&self.load(&keys.list())?);
         self.deadlines.set_for_new(self.bags.roots(), &slots, deadlines.as_deref())?;
         let (rows, orders) =

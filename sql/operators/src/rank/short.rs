@@ -125,7 +125,8 @@ impl ShortTops {
 
     fn take(&mut self, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let (batch, deadlines) = self.spec.emit.admit(batch, self.spec.keys, &self.clock)?;
-        let slots = Keys::of(&batch, self.spec.keys, &self.ctx)?.slots(&mut self.tops)?;
+        let slots = Keys::routed(&batch, (self.spec.keys, self.spec.emit.routing()), &self.ctx)?
+            .slots(&mut self.tops)?;
         self.tops.fetch()?;
         self.deadlines.set_for_new(&self.tops, &slots, deadlines.as_deref())?;
         let rows = match self.answers_in_turn {

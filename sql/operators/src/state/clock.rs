@@ -9,7 +9,7 @@ use flott_dataflow::element::MAX_WATERMARK;
 use flott_dataflow::snapshot::ListMode;
 use flott_schema::Result;
 
-use super::keys::Keys;
+use super::keys::{Keys, Routing};
 use crate::aggregate::Accumulators;
 use crate::view::KeyGroup;
 
@@ -86,14 +86,14 @@ impl Clock {
     pub fn drop_late(
         &self,
         batch: ChangeBatch,
-        keys: usize,
+        keys: (usize, Routing),
         times: &[i64],
         deadline: impl Fn(i64) -> i64,
     ) -> Result<ChangeBatch> {
         if times.iter().copied().min().is_none_or(|time| deadline(time) > self.latest) {
             return Ok(batch);
         }
-        let keys = Keys::of(&batch, keys, &self.ctx)?;
+        let keys = Keys::routed(&batch, keys, &self.ctx)?;
         let kept = (0..batch.len()).filter(|row| deadline(times[*row]) > self.of(keys.group(*row)));
         let kept: Vec<u32> = kept.map(|row| row as u32).collect();
         let kept = batch.take(kept)?;

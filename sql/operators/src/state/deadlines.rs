@@ -7,6 +7,7 @@ use flott_schema::Result;
 use serde::{Deserialize, Serialize};
 
 use super::clock::Clock;
+use super::keys::Routing;
 use super::record_table::{KeyList, RecordTable};
 use super::time_log::TimeLog;
 use super::ttl::Ttl;
@@ -20,12 +21,25 @@ pub enum Emit {
     /// After every batch that changes it.
     Changes { with_before: bool },
     /// Once, when the watermark reaches a key column plus a delay. Later rows are dropped.
-    AtWatermark { column: usize, delay: Delay },
+    AtWatermark {
+        column: usize,
+        delay: Delay,
+        /// Without the keys of a window, the windows of a key share a key group. Its timers fire in order of time.
+        #[serde(default, skip_serializing_if = "Routing::has_all_keys")]
+        routing: Routing,
+    },
     /// Once, at the end of the input.
     AtEnd,
 }
 
 impl Emit {
+    pub fn routing(self) -> Routing {
+        match self {
+            Emit::AtWatermark { routing, .. } => routing,
+            _ => Routing::ALL_KEYS,
+        }
+    }
+
     /// State that is emitted once does not expire before.
     pub(crate) fn ttl_ms(self, ttl: Ttl) -> Option<i64> {
         ttl.of(0).filter(|_| matches!(self, Emit::Changes { .. }))
@@ -44,9 +58,9 @@ impl Emit {
                 let deadlines = vec![MAX_WATERMARK; batch.len()];
                 Ok((batch, Some(deadlines)))
             }
-            Emit::AtWatermark { column, delay } => {
+            Emit::AtWatermark { column, delay, .. } => {
                 let (all, deadline) = (times(&batch.columns()[column])?, delay.deadlines());
-                let batch = clock.drop_late(batch, keys, &all, &deadline)?;
+                let batch = clock.drop_late(batch, (keys, self.routing()), &all, &deadline)?;
                 let deadlines = times(&batch.columns()[column])?.iter().map(|time| deadline(*time)).collect();
                 Ok((batch, Some(deadlines)))
             }

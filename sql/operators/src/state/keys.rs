@@ -10,6 +10,7 @@ use flott_dataflow::columnar::{ChangeBatch, KeyColumn, RowKind, key_hashes};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::state::rows::group_of;
 use flott_schema::Result;
+use serde::{Deserialize, Serialize};
 
 use super::record_table::{KeyList, RecordTable};
 use crate::row::Encoder;
@@ -27,6 +28,28 @@ pub fn partition_key(key_types: impl Iterator<Item = DataType>) -> Vec<KeyColumn
     hashed.map(|(column, _)| KeyColumn::Nullable(column)).collect()
 }
 
+/// Which of an operator's keys choose the task and the key group. It has a bit for each that does not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Routing(u64);
+
+impl Routing {
+    pub const ALL_KEYS: Routing = Routing(0);
+
+    /// Only the first 64 keys can be left out.
+    pub fn without(keys: impl Iterator<Item = usize>) -> Self {
+        Routing(keys.filter(|at| *at < 64).fold(0, |bits, at| bits | 1 << at))
+    }
+
+    pub fn has_all_keys(&self) -> bool {
+        *self == Routing::ALL_KEYS
+    }
+
+    pub fn key(self, key_types: impl Iterator<Item = DataType>) -> Vec<KeyColumn> {
+        let hashed = |(ty, at)| if self.0.unbounded_shr(at) & 1 == 0 { ty } else { DataType::Null };
+        partition_key(key_types.zip(0..).map(hashed))
+    }
+}
+
 /// The first columns of a batch, as keys. Skewed keys repeat, so only the first row of each is hashed and encoded.
 pub struct Keys {
     pub encoder: Encoder,
@@ -38,7 +61,11 @@ pub struct Keys {
 
 impl Keys {
     pub fn of(batch: &ChangeBatch, count: usize, ctx: &OperatorContext) -> Result<Self> {
-        Self::prefixed(None, batch, count, ctx)
+        Self::routed(batch, (count, Routing::ALL_KEYS), ctx)
+    }
+
+    pub fn routed(batch: &ChangeBatch, keys: (usize, Routing), ctx: &OperatorContext) -> Result<Self> {
+        Self::new(None, batch, keys, ctx)
     }
 
     /// Keys that start with a number, such as a time, which does not affect their key group.
@@ -48,11 +75,20 @@ impl Keys {
         count: usize,
         ctx: &OperatorContext,
     ) -> Result<Self> {
+        Self::new(prefixes, batch, (count, Routing::ALL_KEYS), ctx)
+    }
+
+    fn new(
+        prefixes: Option<Vec<i64>>,
+        batch: &ChangeBatch,
+        (count, routing): (usize, Routing),
+        ctx: &OperatorContext,
+    ) -> Result<Self> {
         let (columns, prefixes) =
             (&batch.columns()[..count], prefixes.map(|all| Arc::new(Int64Array::from(all)) as ArrayRef));
         let encoder = Encoder::of_keys(prefixes.iter().chain(columns));
         let ((firsts, of_rows), mut hashes) = (encoder.distinct(batch.len()), Vec::new());
-        let key = partition_key(columns.iter().map(|column| column.data_type().clone()));
+        let key = routing.key(columns.iter().map(|column| column.data_type().clone()));
         key_hashes(
             &ChangeBatch::new(batch.len(), columns.to_vec())?.take(firsts.clone())?,
             &key,

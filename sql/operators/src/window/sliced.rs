@@ -25,7 +25,7 @@ use crate::aggregate::{Accumulators, Call};
 use crate::aggregate::{Extended, Extension, OpenCalls, StoredCalls};
 use crate::row::token::{pairs, put_bytes, take_int};
 use crate::row::{BATCH_ROWS, Output, times};
-use crate::state::{Clock, Keys, TimeLog, Ttl};
+use crate::state::{Clock, Keys, Routing, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// A key group's slice is compacted when it has grown by this factor, from this size on.
@@ -287,7 +287,9 @@ impl Stateful for Slicing {
             }
             Some(time) => {
                 let all = self.wall.times(times(&batch.columns()[time])?);
-                batch = self.clock.drop_late(batch, keys, &all, |time| grid.last_end(time) - 1)?;
+                batch = self
+                    .clock
+                    .drop_late(batch, (keys, Routing::ALL_KEYS), &all, |time| grid.last_end(time) - 1)?;
                 let kept = if batch.len() == all.len() {
                     all
                 } else {

@@ -15,7 +15,6 @@ use flott_dataflow::context::OperatorContext;
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, Result};
 use flott_table::join::Prefiltering;
-use flott_table::state::partition_key;
 use flott_table::stateful::{Runner, Signature, Spec};
 use flott_table::upserts::Upserting;
 use flott_types::Type;
@@ -127,7 +126,8 @@ impl Plan {
                     input().transform(&name, move |ctx| Ok(Prefiltering::new(ctx, spec.clone()))).uid(&uid)
                 }
                 Step::Stateful { spec, keys, .. } => {
-                    let key = partition_key(self.nodes[inputs[0]].0.types[..*keys].iter().map(Type::arrow));
+                    let key =
+                        spec.routing().key(self.nodes[inputs[0]].0.types[..*keys].iter().map(Type::arrow));
                     let slots = self.slots.get(&at);
                     let edited = slots.map(|slots| slots.apply(spec, *keys, &self.nodes[inputs[0]].0.types));
                     let spec = edited.as_ref().map_or(spec, |edited| &edited.0);

@@ -6,12 +6,15 @@
 use std::rc::Rc;
 
 use flott_expr::Expr;
+use flott_table::state::{Emit, Routing};
 use flott_table::window::Delay;
 use flott_types::Type;
 
 use super::lower::Lowering;
-use crate::exprs::ExprExt;
-use crate::logical::{JoinKey, Joining, Method, Op, Rel, Window, Windowing, of_one_side, shifted_column};
+use crate::exprs::{ExprExt, columns};
+use crate::logical::{
+    JoinKey, Joining, Method, Op, Rel, Role, Window, Windowing, of_one_side, shifted_column,
+};
 use crate::table::Source;
 
 /// The columns that tell when a row's window closes. All tell the same time.
@@ -71,6 +74,19 @@ impl Lowering<'_> {
     /// The key that is a bound of a window's results, and its delay.
     pub(super) fn closing_key(&self, input: &Rel, keys: &[Expr]) -> Option<(usize, Delay)> {
         self.closes_keys(input).then(|| self.bounds(input).closing(keys)).flatten()
+    }
+
+    /// A table may keep only the newest window of a key. That one must come last, so the keys of a window choose no task.
+    pub(super) fn at_window_end(&self, input: &Rel, keys: &[Expr], (column, delay): (usize, Delay)) -> Emit {
+        let bounds = self.bounds(input).columns;
+        let is_bound = |at: &usize| {
+            matches!(input.fields[*at].role, Role::WindowStart | Role::WindowEnd { .. } | Role::WindowTime)
+                || bounds.iter().any(|(own, _)| own == at)
+        };
+        let is_of_window = |at: &usize| *at == column || columns([&keys[*at]]).iter().all(is_bound);
+        let in_order = !input.is_batch && self.settings.orders_windows();
+        let routing = Routing::without((0..keys.len()).filter(|at| in_order && is_of_window(at)));
+        Emit::AtWatermark { column, delay, routing }
     }
 
     /// A regular join as a window join, if that gives each row as early.

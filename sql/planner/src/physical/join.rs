@@ -242,7 +242,14 @@ impl Lowering<'_> {
                 "WindowJoin",
                 stateful(
                     Operator::WindowJoin {
-                        spec: WindowJoin { shape, emit: Emit::AtWatermark { column, delay } },
+                        spec: WindowJoin {
+                            shape,
+                            emit: self.at_window_end(
+                                &rel.inputs[0],
+                                &Vec::from_iter(keys.iter().map(|key| key.sides[0].clone())),
+                                (column, delay),
+                            ),
+                        },
                         condition,
                     },
                     "the rows of open windows",

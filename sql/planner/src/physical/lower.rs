@@ -80,7 +80,7 @@ impl Lowering<'_> {
     /// When a keyed operator emits, and the changelog that results.
     pub fn emission(&self, rel: &Rel, keys: &[Expr], with_before: bool) -> (Emit, Changelog) {
         match rel.inputs[0].window_in(keys).or_else(|| self.closing_key(&rel.inputs[0], keys)) {
-            Some((column, delay)) => (Emit::AtWatermark { column, delay }, Changelog::Append),
+            Some(end) => (self.at_window_end(&rel.inputs[0], keys, end), Changelog::Append),
             None if rel.is_batch => (Emit::AtEnd, Changelog::Append),
             None if !rel.updates => (Emit::Changes { with_before }, Changelog::Append),
             None => (

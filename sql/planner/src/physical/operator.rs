@@ -17,6 +17,7 @@ use flott_table::pattern::{Operand, Timing};
 use flott_table::rank::Rank;
 use flott_table::row::SortKey;
 use flott_table::sort::Sort;
+use flott_table::state::{Emit, Routing};
 use flott_table::stateful::{Repeating, Spec};
 use flott_table::window::{CountingDistinct, Sessions, Sliced};
 use flott_types::Type;
@@ -132,6 +133,20 @@ impl Operator {
                 (deferral, has_shortest_ttl, null_tested, best.map(Box::new));
         }
         operator
+    }
+
+    /// That of an operator which may have a window among its keys.
+    pub fn emit(&self) -> Option<Emit> {
+        match self {
+            Operator::Group { spec, .. } => Some(spec.emit),
+            Operator::Rank(spec) => Some(spec.emit),
+            Operator::WindowJoin { spec, .. } => Some(spec.emit),
+            _ => None,
+        }
+    }
+
+    pub fn routing(&self) -> Routing {
+        self.emit().map(Emit::routing).unwrap_or_default()
     }
 
     /// The shape and the condition of a join of two inputs.

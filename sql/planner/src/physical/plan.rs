@@ -10,9 +10,10 @@ use flott_schema::config::format_duration;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::Span;
 use flott_table::aggregate::Call;
+use flott_table::state::{Emit, Routing};
 use flott_table::stateful::Inherited;
-use flott_types::Column;
 use flott_types::connector::{Changelog, ScanRequest, TableInfo};
+use flott_types::{Column, Type};
 
 use super::lower::Lowering;
 use super::node::{Bound, Node, Step};
@@ -247,6 +248,30 @@ impl Plan {
         self.nodes.iter().enumerate().flat_map(warnings).chain(claims).chain(stale).collect()
     }
 
+    /// Whether windows that leave in no order may share a key of the sink.
+    fn may_end_with_older_window(&self, sink: &Sink, input: usize) -> bool {
+        let (key, rows) = (&sink.info.primary_key, &self.nodes[input].0);
+        let has_time =
+            key.iter().any(|at| matches!(rows.types[*at], Type::Timestamp(_) | Type::TimestampLtz(_)));
+        if self.settings.is_batch
+            || key.is_empty()
+            || has_time
+            || rows.keys.iter().any(|own| own.is_within(key))
+        {
+            return false;
+        }
+        let mut is_read = Vec::from_iter((0..=input).map(|at| at == input));
+        (0..=input).rev().any(|at| {
+            let (node, inputs) = &self.nodes[at];
+            if is_read[at] {
+                inputs.iter().for_each(|input| is_read[*input] = true);
+            }
+            is_read[at]
+                && matches!(&node.step, Step::Stateful { spec, .. }
+                    if matches!(spec.emit(), Some(Emit::AtWatermark { routing: Routing::ALL_KEYS, .. })))
+        })
+    }
+
     /// Where the stored plan of 0.1.2 or earlier can give wrong rows. Its state does not fit the operators that cannot.
     fn former_faults(&self) -> impl Iterator<Item = String> {
         let is_inexact = |call: &&Call| call.function.exact_for(&call.argument_type).is_some();
@@ -255,6 +280,10 @@ impl Plan {
                 "PATTERN ({}) can lose a match, or end it before the last row of {}",
                 plan.sequence.text,
                 plan.sequence.greedy_end()?.name
+            )),
+            Step::Sink(sink) if self.may_end_with_older_window(sink, inputs[0]) => Some(format!(
+                "windows can overtake each other, so a row of table '{}' that several windows write can end with an older one",
+                sink.info.name
             )),
             _ if node.is_bounded || self.settings.guards_changes() => None,
             Step::Stateful { spec: Operator::Group { spec, .. }, .. }

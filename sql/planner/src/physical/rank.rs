@@ -7,7 +7,7 @@ use flott_table::first::FirstRow;
 use flott_table::rank::Rank;
 use flott_table::row::SortKey;
 use flott_table::sort::Sort;
-use flott_table::state::Emit;
+use flott_table::state::{Emit, Routing};
 use flott_table::window::Delay;
 use flott_types::Type;
 
@@ -161,7 +161,7 @@ impl Lowering<'_> {
         let emit = if from.is_bounded {
             Emit::AtEnd
         } else {
-            Emit::AtWatermark { column: order[0].column, delay: Delay::of(1) }
+            Emit::AtWatermark { column: order[0].column, delay: Delay::of(1), routing: Routing::ALL_KEYS }
         };
         let (names, types) = (input.names[..width].to_vec(), input.types[..width].to_vec());
         let detail = format!(

@@ -165,7 +165,7 @@ impl Kept {
         Ok(())
     }
 
-    /// A merge has its rows twice. The summaries of blocks, about a byte for each row, are kept past the lease.
+    /// A merge has its rows twice. The summaries of blocks, a few bytes for each row at most, are kept past the lease.
     fn fits(&mut self) -> bool {
         let (needed, summaries) = (2 * self.bytes, self.spilled.bytes(&self.best));
         if needed + summaries <= BYTES_MIN && self.lease.is_none() {

@@ -12,6 +12,8 @@ use crate::batch::spill::{Run, Scratch};
 use crate::rank::Orders;
 
 const BLOCK_ROWS: usize = if cfg!(test) { 4 } else { 256 };
+/// On average.
+const FILLED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 32 };
 
 /// The sort key of a row. The least is the best.
 pub(super) type Rank = SmallVec<u8, 22>;
@@ -60,7 +62,7 @@ impl Spilled {
 
     /// Whether most blocks are nearly empty, since many keys share the memory.
     pub fn is_fragmented(&self) -> bool {
-        8 * self.file.rows() < BLOCK_ROWS * self.count
+        self.file.rows() < FILLED_ROWS_MIN * self.count
     }
 
     /// Writes a group of an index in the order of its leaves. So a block has similar ranks, or similar operands.

@@ -26,6 +26,36 @@ struct Rest {
     seekers: Vec<Seeker>,
 }
 
+/// What a row has found in one order.
+#[derive(Clone, Default)]
+struct Threshold {
+    /// It has enough partners up to this rank.
+    rank: Option<Rank>,
+    /// The number of better partners, and the worst of those.
+    better: (usize, Rank),
+}
+
+impl Threshold {
+    /// For the ranks of further partners, ascending.
+    fn lower(&mut self, ranks: &[&[u8]], limit: usize) {
+        let is_better = |rank: &&[u8]| self.rank.as_ref().is_none_or(|own| *rank < &own[..]);
+        let ranks = &ranks[..ranks.partition_point(is_better)];
+        if ranks.len() >= limit {
+            self.better = Default::default();
+        }
+        let (count, worst) = &mut self.better;
+        for rank in ranks.iter().take(limit - *count) {
+            *count += 1;
+            if *rank > &worst[..] {
+                *worst = Rank::from(*rank);
+            }
+        }
+        if *count == limit {
+            self.rank = Some(std::mem::take(&mut self.better).1);
+        }
+    }
+}
+
 #[derive(Default)]
 pub struct Visit {
     /// The next is the last, of both.
@@ -33,8 +63,8 @@ pub struct Visit {
     rests: Vec<Rest>,
     /// The pairs of the current step, if blocks follow.
     found: Vec<[u32; 2]>,
-    /// For each row of the batch and each order, a rank up to which it has enough partners.
-    thresholds: Vec<Option<Rank>>,
+    /// For each row of the batch and each order.
+    thresholds: Vec<Threshold>,
 }
 
 impl Visit {
@@ -62,7 +92,7 @@ impl Visit {
         (batch, now_ms): (&ChangeBatch, i64),
     ) -> Result<Option<(Stored, Vec<[u32; 2]>)>> {
         if !self.rests.is_empty() {
-            self.thresholds.resize(batch.len() * best.orders.len(), None);
+            self.thresholds.resize(batch.len() * best.orders.len(), Threshold::default());
         }
         while self.steps.is_empty()
             && let Some(rest) = self.rests.pop()
@@ -95,7 +125,7 @@ impl Visit {
         let may_improve = |seeker: &Seeker, ranks: &[Rank]| {
             let own = &self.thresholds[seeker.row as usize * orders..];
             ranks.iter().zip(own).any(|(rank, threshold)| {
-                threshold.as_ref().is_none_or(|own| rank < own || best.ties == Ties::All && rank == own)
+                threshold.rank.as_ref().is_none_or(|own| rank < own || best.ties == Ties::All && rank == own)
             })
         };
         let mut wanting = Vec::new();
@@ -118,7 +148,7 @@ impl Visit {
         Ok(())
     }
 
-    /// Lowers the thresholds of the rows that have found enough partners among these.
+    /// Lowers the thresholds by the partners that were found among these rows.
     fn tighten(&mut self, best: &Best, rows: &ChangeBatch) -> Result<()> {
         let mut found = std::mem::take(&mut self.found);
         if found.is_empty() {
@@ -134,12 +164,7 @@ impl Visit {
                 own.clear();
                 own.extend(next.by_ref().take(pairs.len()).map(|at| ranks.of(at)));
                 own.sort_unstable();
-                let threshold = &mut self.thresholds[pairs[0][0] as usize * best.orders.len() + order];
-                if let Some(last) = own.get(best.limit - 1)
-                    && threshold.as_ref().is_none_or(|known| *last < &known[..])
-                {
-                    *threshold = Some(Rank::from(*last));
-                }
+                self.thresholds[pairs[0][0] as usize * best.orders.len() + order].lower(&own, best.limit);
             }
         }
         Ok(())

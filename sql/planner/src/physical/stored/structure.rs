@@ -46,6 +46,9 @@ pub fn novelty(operator: &Operator) -> String {
     }
     let mut novel = String::new();
     collect(&of_state(operator), 0, &mut novel);
+    if !operator.routing().has_all_keys() {
+        novel += &format!("routing={}", serde_json::to_value(operator.routing()).unwrap_or_default());
+    }
     if novel.is_empty() { novel } else { format!(" in form {:08x}", stable_hash(&novel) as u32) }
 }
 

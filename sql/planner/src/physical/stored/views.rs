@@ -45,7 +45,8 @@ impl StoredPlan {
             };
             // A temporal join shows only its last input.
             let viewed = &inputs[inputs.len().saturating_sub(views.len())..];
-            for ((state, view), input) in views.into_iter().zip(viewed) {
+            for ((state, mut view), input) in views.into_iter().zip(viewed) {
+                view.routing = spec.routing();
                 let positions = match &edited {
                     Some((_, _, shown)) => shown.iter().filter_map(Expr::as_column).collect(),
                     None => Vec::from_iter(0..view.types.len()),
