@@ -311,7 +311,6 @@ QUERIES = [
     ("best: those rows in batch mode", "batch", LAST_OTHERS),
     ("best: the extremes of the earlier rows with another value", "hot", EXTREMES.format("b.ts < a.ts AND b.s <> a.s")),
     ("best: those extremes in batch mode", "batch", EXTREMES.format("b.ts < a.ts AND b.s <> a.s")),
-    ("best: the last larger value past the budget", "BUDGET", LARGER_BEFORE),
     (
         "best: the last partner of a day, in an interval join",
         "hot",

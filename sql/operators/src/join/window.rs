@@ -67,7 +67,8 @@ impl Joining {
         let mut due =
             BinaryHeap::from_iter(self.clock.groups().filter_map(|group| due_of(&self.rows, group)));
         let Some(Reverse((mut time, mut group))) = due.pop() else { return Ok(None) };
-        // The key includes the window, so small windows are joined together. But padded rows would follow those of later windows.
+        // The key includes the window, so small windows are joined together. Padded rows come last, so
+        // an outer join takes only one window of each key group.
         let may_mix = self.spec.shape.outer == [false; 2] || self.spec.emit.routing().has_all_keys();
         let mut firsts = [Vec::new(), Vec::new()];
         loop {
@@ -78,10 +79,8 @@ impl Joining {
             if next == Some(Reverse((time, group))) || firsts[0].len() + firsts[1].len() >= TOGETHER_BYTES {
                 break;
             }
-            due.extend(next);
-            let Some(Reverse(next)) = due.pop().filter(|Reverse(next)| may_mix || next.0 == time) else {
-                break;
-            };
+            due.extend(next.filter(|_| may_mix));
+            let Some(Reverse(next)) = due.pop() else { break };
             (time, group) = next;
         }
         let mut bytes = firsts.each_ref().map(Vec::len);
