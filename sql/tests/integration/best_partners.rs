@@ -76,6 +76,9 @@ fn an_interval_join_has_the_best_partners_within_its_bounds() {
     let queries = [
         first(&format!("t a LEFT JOIN u b {near}"), "PARTITION BY a.id ORDER BY b.ts DESC, b.id", 1),
         first(&format!("t a JOIN u b {near} AND b.x > a.x"), "PARTITION BY a.id ORDER BY b.m, b.id", 2),
+        format!(
+            "SELECT id, ts FROM (SELECT a.id, b.ts, ROW_NUMBER() OVER (PARTITION BY a.id ORDER BY b.ts DESC) AS n FROM t a JOIN u b {near}) WHERE n = 1"
+        ),
         format!("SELECT DISTINCT a.id FROM t a JOIN u b {near} AND b.s <> a.s"),
         format!("SELECT b.id, MIN(a.x), MAX(a.d) FROM t a RIGHT JOIN u b {near} GROUP BY b.id"),
     ];

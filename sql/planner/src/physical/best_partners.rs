@@ -119,6 +119,11 @@ impl Partners {
             step if let Some((keys, order, false, limit)) = top_of(step) => {
                 (keys, self.of_rank(order, (limit, Ties::Any), input))
             }
+            // The reader picks the last of equal rows, as after `ORDER BY` an event time.
+            step if let Some((keys, order, true, limit)) = top_of(step) => (
+                keys,
+                self.of_rank(order, (limit, Ties::All), input).filter(|best| !best.orders[0].is_empty()),
+            ),
             Step::Stateful { spec: Operator::Group { spec, .. }, .. } => {
                 (spec.keys, self.of_group(&spec.calls, input))
             }
