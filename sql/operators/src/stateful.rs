@@ -37,7 +37,7 @@ pub trait Stateful {
         Ok(false)
     }
 
-    /// Starts on the input that `process` has held back, since a barrier has come. Returns whether `resume` has such work.
+    /// Starts on the input that `process` has held back, since a barrier has come or the input is idle. Returns whether `resume` has such work.
     fn release(&mut self) -> Result<bool> {
         Ok(false)
     }
@@ -306,6 +306,10 @@ impl ColumnarOperator for Runner {
     }
 
     fn signal(&mut self, mut signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        // While this task is idle, others may advance the watermark past the rows that it holds.
+        if matches!(signal, Signal::Idle(_)) && self.release(out)? == Flow::Again {
+            return Ok(Flow::Again);
+        }
         let due = match signal {
             Signal::Watermark(watermark) => Some(watermark),
             Signal::EndOfInput => Some(MAX_WATERMARK),

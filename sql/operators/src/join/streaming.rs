@@ -553,7 +553,7 @@ impl Stateful for Joining {
 
     /// No result of a regular join has an event time, so only the last watermark waits for deferred changes.
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
-        if watermark == MAX_WATERMARK {
+        if watermark == MAX_WATERMARK || self.interval.is_some() {
             self.release()?;
         }
         if self.resume(out)? {

@@ -19,8 +19,7 @@ impl Joining {
     /// Backpressure shrinks batches. A row that is alone in its batch is the best of every stored row that it meets, or reads all its
     /// partners unless they are kept.
     pub(super) fn unless_held(&mut self, side: usize, batch: ChangeBatch) -> Option<ChangeBatch> {
-        // The rows of an interval join would be late after a watermark that passed them while the task was idle.
-        if self.spec.pruning().is_none() || self.interval.is_some() {
+        if self.spec.pruning().is_none() {
             return Some(batch);
         }
         if self.rounds[side].hold(batch, &self.ctx) {

@@ -215,3 +215,23 @@ fn the_best_partners_are_found_on_disk() {
         on.check(&all, true, &table);
     }
 }
+
+#[test]
+fn an_interval_join_holds_no_row_past_a_watermark_or_idleness() {
+    for signal in [Signal::Watermark(0), Signal::Idle(true)] {
+        let on = Earlier::new(1, 1, &[(1, true)], 1);
+        let mut driven = Driven::new(
+            StreamingJoin { expiry: interval([false; 2], is_near).expiry, ..pruned(&on, false) },
+            BACKENDS[0],
+            Ttl::default(),
+        );
+        let sides =
+            [2000..2040, 0..1200].map(|numbers| Vec::from_iter(numbers.map(|at| [1, at, 5 + at % 2])));
+        let (mut table, mut emitted) = (Table::default(), driven.push(1, &inserts(&sides[1])));
+        sides[0].chunks(1).for_each(|row| emitted.extend(driven.push(0, &inserts(row))));
+        emitted.extend(driven.signal(signal));
+        table.apply(&emitted);
+        on.check(&sides, false, &table);
+        assert!(emitted.len() < 10 * sides[1].len(), "{}", emitted.len());
+    }
+}
