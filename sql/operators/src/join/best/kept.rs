@@ -139,8 +139,11 @@ impl Kept {
                 let count = self.decoder.rows() as usize;
                 let rows = ChangeBatch::new(count, self.decoder.finish()?.columns)?;
                 if is_large && !self.fits() {
-                    let index =
-                        BestIndex::of_partners((&self.best, &*self.condition), &rows, [0..count as u32])?;
+                    let index = BestIndex::of_partners(
+                        (&self.best, &*self.condition),
+                        &rows,
+                        std::iter::once(0..count as u32),
+                    )?;
                     self.spilled.add(&self.best, number, (&rows, &index), 0)?;
                     continue;
                 }

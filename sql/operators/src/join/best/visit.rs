@@ -141,7 +141,7 @@ impl Visit {
         }
         if !wanting.is_empty() {
             let rows = spilled.read(rest.key, rest.at - 1)?;
-            let index = BestIndex::of_partners(on, &rows, [0..rows.len() as u32])?;
+            let index = BestIndex::of_partners(on, &rows, std::iter::once(0..rows.len() as u32))?;
             self.add_run((&rows, &Rc::new(index)), wanting);
             self.rests.push(rest);
         }
