@@ -132,7 +132,7 @@ impl Pipeline {
         eventually(|| self.output().contains(text).then_some(text), Some(text));
     }
 
-    /// Waits for one that begins after this call.
+    /// Waits for one that has all that the job has done so far.
     fn await_checkpoint(&self) {
         let inside =
             |folder: PathBuf| folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
@@ -140,10 +140,16 @@ impl Pipeline {
             let all = inside(self.folder.path().join("state/flott-state")).flat_map(inside);
             Vec::from_iter(all.filter(|folder| folder.join("_metadata").exists()))
         };
-        for _ in 0..3 {
+        for _ in 0..2 {
             let before = complete();
             eventually(|| complete().iter().any(|folder| !before.contains(folder)), true);
         }
+        // Those may hold an older state. The job removes a request only once a checkpoint has a later one.
+        let folder = self.folder.path().join("state/flott-state/resync");
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join(".request"), "no table").unwrap();
+        std::fs::rename(folder.join(".request"), folder.join("request")).unwrap();
+        eventually(|| folder.join("request").exists(), false);
     }
 
     /// Waits until the target has the source's rows, in the source's columns.

@@ -34,7 +34,7 @@ fn by_default_nothing_is_dropped() {
     pipeline.await_rows("u", "id", &[1, 2]);
     pipeline.await_rows("v", "id", &[1]);
     pipeline.await_rows("t", "id, a, b", &["1|2|3", "2|NULL|NULL"]);
-    pipeline.wait_for("flott resync");
+    pipeline.wait_for("`flott resync`");
     pipeline.flott(&["resync", "state", "u"]).succeeded();
     pipeline.await_equal("u");
 }
