@@ -17,6 +17,7 @@ DAY_JOIN = f"""SELECT a.k, b.n FROM {windows("TUMBLE", "'1' DAY")} a JOIN {windo
     ON a.k = b.k AND a.window_start = b.window_start AND a.window_end = b.window_end AND b.ts <= a.ts AND {RECENT}"""
 PAIRS = "t0 a JOIN t1 b ON a.k = b.k"
 DAY = "b.ts >= a.ts - INTERVAL '1' DAY"
+VELOCITY = f"SELECT a.ts, {{}} FROM {PAIRS} AND b.ts <= a.ts AND {DAY}{{}} GROUP BY a.ts"
 NEAR = "b.n BETWEEN a.n AND a.n + 1"
 HIGHER = "MOD(b.n, 5) > MOD(a.n, 5) OR MOD(b.n, 5) = MOD(a.n, 5) AND b.ts > a.ts"
 UNMATCHED = "SELECT a.k FROM t0 a LEFT JOIN t1 b ON a.k = b.k {} WHERE b.k IS NULL"
@@ -317,6 +318,10 @@ QUERIES = [
         f"SELECT k, n FROM (SELECT a.k, b.n, {LATEST} AS r FROM {PAIRS} AND b.ts <= a.ts AND {DAY}) WHERE r = 1",
     ),
     ("best: `DISTINCT` over such a join", "hot", f"SELECT DISTINCT a.ts FROM {PAIRS} AND b.ts <= a.ts AND {DAY} AND b.s <> a.s"),
+    ("totals: the count and sum of the last day, in an interval join", "hot", VELOCITY.format("COUNT(*), SUM(b.n)", "")),
+    ("totals: the same with even keys", "even", VELOCITY.format("COUNT(*), SUM(b.n)", "")),
+    ("totals: the last hour beside it", "hot", VELOCITY.format("COUNT(*), SUM(b.n) FILTER (WHERE b.ts > a.ts - INTERVAL '1' HOUR)", "")),
+    ("totals: a count of distinct values beside a `<>`", "hot", VELOCITY.format("COUNT(DISTINCT MOD(b.n, 5))", " AND b.ts <> a.ts")),
     ("words: a left join of texts with the words in them", "even", WATCHED),
     ("words: the same beside a narrow inequality", "even", f"{WATCHED} AND b.n < 3 - a.n"),
     ("words: the first join of changes", "changes", WATCHED),

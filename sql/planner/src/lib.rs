@@ -19,6 +19,7 @@ mod pairs;
 mod physical;
 mod rules;
 mod settings;
+mod steps;
 mod table;
 
 pub use bind::{Meanings, OPAQUE, Survey, function_names, reworded};

@@ -56,6 +56,7 @@ mod subqueries;
 mod substrings;
 mod table_api;
 mod temporal;
+mod totals;
 mod unequal;
 mod user_functions;
 mod zones;

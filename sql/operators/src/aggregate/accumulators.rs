@@ -229,8 +229,8 @@ impl Accumulators {
         !self.calls.iter().any(|(_, cell)| matches!(cell, Cell::Number(_, Fold::FloatSum) | Cell::Open))
     }
 
-    /// The accumulators of rows that were combined before the exchange. No column of SQL has this type.
-    fn partials(batch: &ChangeBatch) -> Option<&BinaryArray> {
+    /// The accumulators of rows that were combined before the exchange, or in a join. No column of SQL has this type.
+    pub(super) fn partials(batch: &ChangeBatch) -> Option<&BinaryArray> {
         batch.columns().last()?.as_binary_opt()
     }
 
@@ -252,6 +252,15 @@ impl Accumulators {
         let mask = |(call, _): &(Call, Cell)| {
             let mask = call.mask(columns, batch.len());
             alone.as_ref().filter(|_| !call.is_distinct).map_or_else(|| mask.clone(), |alone| &mask & alone)
+        };
+        self.calls.iter().map(mask).collect()
+    }
+
+    /// The same for rows that are being combined. A DISTINCT call gets its value from the row that stands for them.
+    pub fn partial_masks(&self, batch: &ChangeBatch) -> Vec<BooleanBuffer> {
+        let mask = |(call, _): &(Call, Cell)| match call.is_distinct {
+            true => BooleanBuffer::new_unset(batch.len()),
+            false => call.mask(batch.columns(), batch.len()),
         };
         self.calls.iter().map(mask).collect()
     }

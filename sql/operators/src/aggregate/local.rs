@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BinaryArray, Int64Array};
-use arrow_buffer::BooleanBuffer;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
 use flott_dataflow::context::OperatorContext;
@@ -35,11 +34,14 @@ pub struct Local {
     slices: Option<(usize, Grid, Shift)>,
 }
 
+/// The columns that `DISTINCT` calls read.
+pub(crate) fn distinct_columns(calls: &[Call]) -> impl Iterator<Item = usize> {
+    calls.iter().filter(|call| call.is_distinct).flat_map(|call| call.argument.into_iter().chain(call.filter))
+}
+
 impl Local {
     fn new(keys: usize, calls: &[Call], slices: Option<(usize, Grid, Shift)>) -> Option<Self> {
-        let distinct = calls.iter().filter(|call| call.is_distinct);
-        let mut columns: Vec<usize> =
-            (0..keys).chain(distinct.flat_map(|call| call.argument.into_iter().chain(call.filter))).collect();
+        let mut columns: Vec<usize> = (0..keys).chain(distinct_columns(calls)).collect();
         columns.sort_unstable();
         columns.dedup();
         Accumulators::new(calls, false).merges_exactly().then(|| Local {
@@ -114,25 +116,39 @@ impl Combining {
             kept += usize::from(*slot == 0 || combined[(*slot as usize).saturating_sub(1)] == row);
         }
         rows.truncate(kept);
-        let mut masks = self.accumulators.masks(batch);
-        for (mask, _) in masks.iter_mut().zip(&self.spec.calls).filter(|(_, call)| call.is_distinct) {
-            *mask = BooleanBuffer::new_unset(batch.len());
-        }
+        let masks = self.accumulators.partial_masks(batch);
         let mut states = vec![Vec::new(); combined.len() + 1];
         self.accumulators.add_to(&mut states, &slots, batch, &masks).ok()?;
         let state_of = |row: &u32| {
             Some(slots[*row as usize]).filter(|slot| *slot > 0).map(|slot| &states[slot as usize])
         };
-        let partials: ArrayRef = Arc::new(BinaryArray::from_iter(rows.iter().map(state_of)));
-        let rows = batch.take(rows).ok()?;
-        ChangeBatch::new(kept, [rows.columns(), &[partials]].concat()).ok()
+        with_partials(&batch.take(rows.clone()).ok()?, rows.iter().map(state_of)).ok()
+    }
+}
+
+/// Adds the accumulators that each row stands for.
+pub(crate) fn with_partials<'a>(
+    rows: &ChangeBatch,
+    states: impl Iterator<Item = Option<&'a Vec<u8>>>,
+) -> Result<ChangeBatch> {
+    let partials: ArrayRef = Arc::new(BinaryArray::from_iter(states));
+    ChangeBatch::new(rows.len(), [rows.columns(), &[partials]].concat())
+}
+
+/// A projection of `rows`, with their accumulators if they are combined already. Such rows are inserts, and meet no filter.
+pub fn keeping_partials(rows: &ChangeBatch, projected: ChangeBatch) -> Result<ChangeBatch> {
+    match rows.columns().split_last().filter(|_| Accumulators::partials(rows).is_some()) {
+        Some((partials, _)) => {
+            ChangeBatch::new(rows.len(), [projected.columns(), std::slice::from_ref(partials)].concat())
+        }
+        None => Ok(projected),
     }
 }
 
 impl ColumnarOperator for Combining {
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        if self.paused > 0 {
-            self.paused -= 1;
+        if self.paused > 0 || Accumulators::partials(&batch).is_some() {
+            self.paused = self.paused.saturating_sub(1);
             return out.push(batch);
         }
         let combined = self.combine(&batch);

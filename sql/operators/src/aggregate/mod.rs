@@ -26,6 +26,7 @@ pub(crate) use extension::{Extension, StoredCalls};
 pub use function::{Call, Definition, Empty, Function, UserAggregate};
 pub use functions::open;
 pub use group::Group;
-pub use local::{Combining, Local};
+pub use local::{Combining, Local, keeping_partials};
+pub(crate) use local::{distinct_columns, with_partials};
 pub use paged::Pages;
 pub(crate) use stored::{OpenCalls, Stored};

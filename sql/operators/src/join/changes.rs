@@ -9,6 +9,9 @@ use flott_dataflow::columnar::{ChangeBatch, Kinds};
 use super::pairs::PADDING;
 use crate::row::{Encoded, is_added};
 
+/// With fewer rows on either side, testing all pairs costs less than an index.
+const SHARED_ROWS_MIN: usize = if cfg!(test) { 2 } else { 24 };
+
 /// A retracted row, an added one, or both with the same join key. A missing one is [`PADDING`].
 #[derive(Clone, Copy, Debug)]
 pub struct Change {
@@ -40,10 +43,30 @@ pub struct Run {
 }
 
 impl Run {
+    pub fn of_new(new: u32, candidates: Range<u32>) -> Self {
+        Run { change: Change { old: PADDING, new }, candidates, is_last: false }
+    }
+
     /// For a new row and one stored row.
     pub fn of_pair([new, stored]: [u32; 2]) -> Self {
-        Run { change: Change { old: PADDING, new }, candidates: stored..stored + 1, is_last: false }
+        Self::of_new(new, stored..stored + 1)
     }
+}
+
+/// New rows, and the stored ones that they all meet.
+pub type Shared = (Vec<u32>, Range<u32>);
+
+/// Takes out the candidates that many runs of new rows have in common.
+pub fn take_shared(runs: &mut [Run]) -> Vec<Shared> {
+    let mut long = Vec::from_iter(runs.iter_mut().filter(|run| run.candidates.len() >= SHARED_ROWS_MIN));
+    long.sort_by_key(|run| (run.candidates.start, run.candidates.end));
+    let take = |same: &mut [&mut Run]| {
+        let shared = (same.iter().map(|run| run.change.new).collect(), same[0].candidates.clone());
+        same.iter_mut().for_each(|run| run.candidates = 0..0);
+        shared
+    };
+    let same = long.chunk_by_mut(|one, next| one.candidates == next.candidates);
+    same.filter(|same| same.len() >= SHARED_ROWS_MIN).map(take).collect()
 }
 
 /// Whether a row retracts and the next one adds.

@@ -7,8 +7,10 @@ use flott_schema::Result;
 use serde::{Deserialize, Serialize};
 
 use super::best::Pruning;
-use super::changes::{Change, Run};
+use super::changes::{Change, Run, Shared};
 use super::pairs::{PADDING, Shape, Stored, gather};
+use super::totals::Totals;
+use crate::aggregate::with_partials;
 use crate::row::{BATCH_ROWS, Output, is_added};
 
 /// Which left rows a semi join emits. It emits each once, padded.
@@ -30,6 +32,8 @@ pub struct Meeting {
     next: usize,
     /// Its pairs come before those of the runs.
     pub pruning: Option<Pruning>,
+    /// The candidates that are yet to be [totaled](Self::step_totals), before the runs.
+    pub totaled: Vec<Shared>,
 }
 
 #[derive(Default)]
@@ -57,6 +61,7 @@ impl Meeting {
             runs: Vec::new(),
             next: 0,
             pruning: None,
+            totaled: Vec::new(),
         }
     }
 
@@ -111,6 +116,39 @@ impl Meeting {
         while self.step_runs(shape, stored, now_ms, out)? {}
         self.start(later);
         Ok(true)
+    }
+
+    /// Emits the next rows with the totals of their partners. What has none goes back to the runs.
+    pub fn step_totals(
+        &mut self,
+        totals: &Totals,
+        stored: &mut Stored,
+        out: &mut ColumnarOutput<'_>,
+    ) -> Result<()> {
+        let (has_partners, mut found) = (self.side == totals.side, Vec::new());
+        while let Some((new, candidates)) = self.totaled.pop_if(|_| found.len() < BATCH_ROWS) {
+            let mut both =
+                [(self.batch.columns(), new.clone()), (&stored.columns[..], candidates.clone().collect())];
+            both.rotate_left(usize::from(has_partners));
+            let [own, partners] = both;
+            match totals.of(own, partners) {
+                Some(more) => found.extend(more),
+                None => self.runs.extend(new.into_iter().map(|row| Run::of_new(row, candidates.clone()))),
+            }
+        }
+        let matches = if has_partners { &mut stored.matches } else { &mut self.matches };
+        for total in &found {
+            // An interval join only asks whether there was a match.
+            matches.get_mut(total.row as usize).into_iter().for_each(|count| *count += 1);
+        }
+        for some in found.chunks(BATCH_ROWS) {
+            let pairs = some
+                .iter()
+                .map(|one| if has_partners { [one.partner, one.row] } else { [one.row, one.partner] });
+            let pairs = gather(self.side, &self.batch, stored, &Vec::from_iter(pairs), |_| true)?;
+            out.push(with_partials(&pairs, some.iter().map(|total| Some(&total.accumulators)))?)?;
+        }
+        Ok(())
     }
 
     fn step_runs(

@@ -27,6 +27,7 @@ mod temporal;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod texts;
+mod totals;
 mod view;
 mod window;
 
@@ -44,4 +45,5 @@ pub use prefilter::{Closing, Prefilter, Prefiltering};
 pub use spec::StreamingJoin;
 pub use temporal::TemporalJoin;
 pub use texts::TextTest;
+pub use totals::{Band, Totals};
 pub use window::WindowJoin;

@@ -13,8 +13,9 @@ use super::pairs::{Condition, Shape};
 use super::partners::{COUNT_BYTES, Partners};
 use super::search::Search;
 use super::side::Layout;
+use super::totals::Totals;
 use crate::lists::Identity;
-use crate::row::SortKey;
+use crate::row::{BATCH_ROWS, SortKey};
 use crate::state::Ttl;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,6 +45,9 @@ pub struct StreamingJoin {
     /// The partners that the reader needs, if it [may prune](Self::may_prune). It is set for each start.
     #[serde(skip)]
     pub best: Option<Box<Best>>,
+    /// In its place, what the reader of an interval join computes of all partners. It is set for each start.
+    #[serde(skip)]
+    pub totals: Option<Box<Totals>>,
     /// Whether the operands of its condition are the times of its interval. They then serve only `best`, since slices do the search.
     #[serde(skip)]
     pub has_time_operands: bool,
@@ -78,6 +82,7 @@ impl StreamingJoin {
             has_shortest_ttl: false,
             null_tested: None,
             best: None,
+            totals: None,
             has_time_operands: false,
             semi: None,
             extremes: Vec::new(),
@@ -108,6 +113,16 @@ impl StreamingJoin {
             .as_deref()
             .zip(self.shape.condition.as_ref())
             .filter(|(_, condition)| Best::serves(&***condition))
+    }
+
+    /// The side of the partners, if it spares pairs with them.
+    pub(super) fn partner_side(&self) -> Option<usize> {
+        self.pruning().map(|(best, _)| best.side).or(self.totals.as_ref().map(|totals| totals.side))
+    }
+
+    /// The most stored rows that are decoded at once. A row has a total for each such chunk.
+    pub(super) fn chunk_rows_max(&self) -> usize {
+        BATCH_ROWS * if self.totals.is_some() { 8 } else { 1 }
     }
 
     /// Whether a left row that has its match is never needed again.

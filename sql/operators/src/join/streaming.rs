@@ -3,7 +3,7 @@
 //! A stored row starts with its match count if its side is outer. A batch first meets the partners that are at hand,
 //! then the pages of hot keys, a chunk at a time. Then it is stored. With inequalities or an `OR`, a `search` picks among those.
 
-mod pruned;
+mod sparing;
 mod waiting;
 
 use std::collections::VecDeque;
@@ -30,7 +30,7 @@ use super::spec::StreamingJoin;
 use crate::amend::{Matched, match_retractions};
 use crate::lists::Lists;
 use crate::rounds::Rounds;
-use crate::row::{BATCH_ROWS, Encoded, Encoder, is_added};
+use crate::row::{Encoded, Encoder, is_added};
 use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
 
@@ -318,7 +318,7 @@ impl Joining {
             later = slices.map(|(slot, place, changes)| (slot, place, reach(place), changes)).collect();
         }
         let (changes, stored) = (amended.unwrap_or(changes), partners.finish()?);
-        let chunk_rows = if spec.needs_one_match(side) { FIRST_CHUNK_ROWS } else { BATCH_ROWS };
+        let chunk_rows = if spec.needs_one_match(side) { FIRST_CHUNK_ROWS } else { spec.chunk_rows_max() };
         self.start(&mut meeting, &stored, runs)?;
         Ok(Part {
             meeting,
@@ -348,7 +348,8 @@ impl Joining {
         if part.unfinished.is_empty() {
             return Ok(false);
         }
-        (partners.rows_max, part.chunk_rows) = (part.chunk_rows, BATCH_ROWS.min(2 * part.chunk_rows));
+        (partners.rows_max, part.chunk_rows) =
+            (part.chunk_rows, self.spec.chunk_rows_max().min(2 * part.chunk_rows));
         while !partners.is_full()
             // A block that is twice in a chunk would have two copies of its match counts.
             && let Some((slot, place, mut reach, mut changes)) =
@@ -519,9 +520,7 @@ impl Stateful for Joining {
                 self.begin(side, batch.slice(0, rows))?
             }
         };
-        if part.meeting.step(&self.spec.shape, &mut part.stored, self.ctx.task.now_ms(), out)?
-            || self.advance(&mut part)?
-        {
+        if self.step(&mut part, out)? || self.advance(&mut part)? {
             self.current = Some(part);
             return Ok(true);
         }

@@ -136,11 +136,9 @@ impl ColumnarOperator for Fallible {
     }
 
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        let Calc(ctx, program) = &self.calc;
+        let ctx = &self.calc.0;
         let compute = |rows: &ChangeBatch| {
-            program
-                .run(rows, ctx.task.now_ms())
-                .map(|results| if self.only_checks { rows.clone() } else { results })
+            self.calc.compute(rows).map(|results| if self.only_checks { rows.clone() } else { results })
         };
         // The rows before a failure do not go on, and the others go on together.
         let mut parts = Vec::new();

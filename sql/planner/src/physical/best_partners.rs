@@ -144,6 +144,15 @@ impl Partners {
 }
 
 impl Plan {
+    /// Whether a join may leave out the pairs that its reader does not need.
+    pub(super) fn may_spare_pairs(&self, at: usize, condition: &Option<Expr>) -> bool {
+        // A filter that an edit has added drops pairs after the join.
+        !self.guards.contains_key(&at)
+            && condition.is_some()
+            && self.may_skip_tests(condition)
+            && !self.settings.has_former_pairs
+    }
+
     pub(super) fn best_partners(&self, at: usize) -> Option<Best> {
         let (types, keys, outer, output, condition) = match &self.nodes[at].0.step {
             Step::Stateful { spec: Operator::Join { spec, condition }, .. } if spec.may_prune() => {
@@ -155,12 +164,7 @@ impl Plan {
             }
             _ => return None,
         };
-        // A filter that an edit has added drops pairs after the join.
-        (!self.guards.contains_key(&at)
-            && condition.is_some()
-            && self.may_skip_tests(condition)
-            && !self.settings.has_former_pairs)
-            .then_some(())?;
+        self.may_spare_pairs(at, condition).then_some(())?;
         let all = types.concat();
         let output = output.cloned().unwrap_or_else(|| Vec::from_iter(0..all.len()));
         let (reader, input) =

@@ -14,7 +14,7 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, Result};
-use flott_table::join::Prefiltering;
+use flott_table::join::{Deferral, Prefiltering};
 use flott_table::stateful::{Runner, Signature, Spec};
 use flott_table::upserts::Upserting;
 use flott_types::Type;
@@ -143,11 +143,7 @@ impl Plan {
                     let signature =
                         Signature { layout, lineage, accepts_change: self.settings.accepts_changed_query };
                     let ttl = node.ttl(&self.settings);
-                    let started = spec.for_start(
-                        deferrals[at],
-                        ttl.of(0) == shortest_ttl_ms,
-                        (self.null_tested(at), self.best_partners(at)),
-                    );
+                    let started = self.for_start(at, spec, deferrals[at], ttl.of(0) == shortest_ttl_ms);
                     let (make, has) = self.spec_of(at, &started, &name)?;
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";
@@ -239,6 +235,23 @@ impl Plan {
             });
         }
         Ok(())
+    }
+
+    /// The operator of a node, with what a join learns of its readers at each start.
+    fn for_start(
+        &self,
+        at: usize,
+        operator: &Operator,
+        deferral: Deferral,
+        has_shortest_ttl: bool,
+    ) -> Operator {
+        let mut operator = operator.clone();
+        if let Operator::Join { spec, .. } = &mut operator {
+            (spec.deferral, spec.has_shortest_ttl) = (deferral, has_shortest_ttl);
+            (spec.null_tested, spec.best) = (self.null_tested(at), self.best_partners(at).map(Box::new));
+            spec.totals = self.totals(at).filter(|_| spec.best.is_none()).map(Box::new);
+        }
+        operator
     }
 
     /// What gives each task of a stateful node its operator.

@@ -9,11 +9,10 @@ use super::plan::Plan;
 use crate::former::Feature;
 
 impl Plan {
-    /// The input of a stateful node, combined if that is an aggregate. It changes neither results nor state, so it is
-    /// no node, and stored plans do not have it.
-    pub(super) fn combined(&self, at: usize, operator: &Operator, rows: &ChangeStream) -> ChangeStream {
+    /// How the input of a stateful node can be combined.
+    pub(super) fn local(&self, at: usize, operator: &Operator) -> Option<Local> {
         let (inputs, settings) = (&self.nodes[at].1, &self.settings);
-        let local = match (operator, &self.nodes[inputs[0]].0.step) {
+        match (operator, &self.nodes[inputs[0]].0.step) {
             _ if !settings.has(Feature::Optimizer) || settings.without_chaining => None,
             // It could not be chained to a union, or to a scan with a parallelism of its own.
             (_, Step::Union | Step::Values(_)) => None,
@@ -25,8 +24,12 @@ impl Plan {
             (Operator::Group { spec, .. }, _) => Local::of_group(spec),
             (Operator::Sliced(spec), _) => Local::of_window(spec),
             _ => None,
-        };
-        let Some(local) = local else { return rows.clone() };
+        }
+    }
+
+    /// That input, combined. It changes neither results nor state, so it is no node, and stored plans do not have it.
+    pub(super) fn combined(&self, at: usize, operator: &Operator, rows: &ChangeStream) -> ChangeStream {
+        let Some(local) = self.local(at, operator) else { return rows.clone() };
         rows.transform("LocalAggregate", move |ctx| Ok(Combining::new(ctx, local.clone())))
             .uid(&format!("{}/local", self.uids[at]))
             .inserted()

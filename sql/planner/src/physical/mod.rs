@@ -60,6 +60,7 @@ mod steps;
 mod stored;
 mod stream;
 mod temporal;
+mod totals;
 mod unnest;
 mod updates;
 mod watch;

@@ -10,7 +10,7 @@ use flott_table::conflict::FirstWins;
 use flott_table::convert::Convert;
 use flott_table::first::FirstRow;
 use flott_table::join::{
-    Best, ClockedJoin, Deferral, DynamicFilter, MultiJoin, Shape, StreamingJoin, TemporalJoin, WindowJoin,
+    ClockedJoin, DynamicFilter, MultiJoin, Shape, StreamingJoin, TemporalJoin, WindowJoin,
 };
 use flott_table::over as spec;
 use flott_table::pattern::{Operand, Timing};
@@ -118,21 +118,6 @@ impl Operator {
             Operator::Sliced(spec) => Some(Arc::new(Extended { spec, first_calls, repeats: false })),
             _ => None,
         }
-    }
-
-    /// With what a join learns of its readers at each start.
-    pub fn for_start(
-        &self,
-        deferral: Deferral,
-        has_shortest_ttl: bool,
-        (null_tested, best): (Option<usize>, Option<Best>),
-    ) -> Operator {
-        let mut operator = self.clone();
-        if let Operator::Join { spec, .. } = &mut operator {
-            (spec.deferral, spec.has_shortest_ttl, spec.null_tested, spec.best) =
-                (deferral, has_shortest_ttl, null_tested, best.map(Box::new));
-        }
-        operator
     }
 
     /// That of an operator which may have a window among its keys.

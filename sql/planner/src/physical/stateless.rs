@@ -13,6 +13,7 @@ use flott_dataflow::element::Signal;
 use flott_dataflow::stage::Flow;
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, ErrorCode, Result};
+use flott_table::aggregate::keeping_partials;
 use flott_table::join::{Branch, Condition};
 use flott_table::rank::Contenders;
 use flott_table::recall::Evaluate;
@@ -26,6 +27,12 @@ use crate::not_null::null_error;
 use crate::settings::PlannerSettings;
 
 pub struct Calc(pub OperatorContext, pub Program);
+
+impl Calc {
+    pub fn compute(&self, rows: &ChangeBatch) -> Result<ChangeBatch> {
+        keeping_partials(rows, self.1.run(rows, self.0.task.now_ms())?)
+    }
+}
 
 impl ColumnarOperator for Calc {
     fn open(&mut self, _ctx: &OperatorContext) -> Result<()> {
@@ -46,7 +53,7 @@ impl ColumnarOperator for Calc {
     }
 
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
-        out.push(self.1.run(&batch, self.0.task.now_ms())?)
+        out.push(self.compute(&batch)?)
     }
 }
 

@@ -9,12 +9,9 @@ use super::index::BestIndex;
 use super::search::{BestSearch, Seeker};
 use super::spec::Best;
 use crate::batch::join::ordered::limits_of;
-use crate::join::changes::Run;
+use crate::join::changes::{Run, take_shared};
 use crate::join::pairs::{Condition, Stored};
 use crate::row::BATCH_ROWS;
-
-/// With fewer rows on either side, testing all pairs costs less than an index.
-const ROWS_MIN: usize = if cfg!(test) { 2 } else { 24 };
 
 pub struct Pruning {
     index: BestIndex,
@@ -32,20 +29,8 @@ impl Pruning {
         runs: &mut [Run],
     ) -> Result<Option<Self>> {
         let Some(count) = stored.columns.first().map(|column| column.len()) else { return Ok(None) };
-        let mut long = Vec::from_iter(runs.iter_mut().filter(|run| run.candidates.len() >= ROWS_MIN));
-        long.sort_by_key(|run| (run.candidates.start, run.candidates.end));
-        // The rows of the batch, and the stored ones that they all meet.
-        let mut groups = Vec::new();
-        for same in long
-            .chunk_by_mut(|one, next| one.candidates == next.candidates)
-            .filter(|same| same.len() >= ROWS_MIN)
-        {
-            groups.push([
-                same.iter().map(|run| run.change.new).collect(),
-                Vec::from_iter(same[0].candidates.clone()),
-            ]);
-            same.iter_mut().for_each(|run| run.candidates = 0..0);
-        }
+        let groups =
+            Vec::from_iter(take_shared(runs).into_iter().map(|(new, stored)| [new, stored.collect()]));
         if groups.is_empty() {
             return Ok(None);
         }

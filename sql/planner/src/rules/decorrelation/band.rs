@@ -8,38 +8,7 @@ use super::outer::{Comparison, Lifted, Outer, mirrored};
 use crate::exprs::{ExprExt, all_of, conjuncts, fixed_unit_ms, predicate, widens, without_casts};
 use crate::logical::{Aggregate, Op, Rel, of_one_side};
 use crate::settings::Revision;
-
-const DAY_MS: i128 = 86_400_000;
-
-/// How many steps of the type's representation make one of `constant`, if a value of the type can move by exactly that.
-fn steps(ty: &Type, constant: &Expr) -> Option<i128> {
-    let amount = i128::from(constant.as_i64()?);
-    match (ty, &constant.ty) {
-        _ if ty.is_integer() => Some(amount),
-        (Type::Date, Type::IntervalDayTime) => (amount % DAY_MS == 0).then_some(amount / DAY_MS),
-        (Type::Timestamp(digits) | Type::TimestampLtz(digits), Type::IntervalDayTime) => match digits {
-            ..3 => (amount % 1000 == 0).then_some(amount),
-            3 => Some(amount),
-            4..=6 => Some(amount * 1000),
-            _ => Some(amount * 1_000_000),
-        },
-        _ => None,
-    }
-}
-
-/// A value, and the steps that are added to it.
-fn shifted(expr: &Expr) -> (&Expr, i128) {
-    match expr.as_call() {
-        Some((sign @ ("+" | "-"), [value, constant]))
-            if value.ty == expr.ty
-                && let Some(steps) = steps(&value.ty, constant) =>
-        {
-            let (value, more) = shifted(value);
-            (value, if sign == "+" { more + steps } else { more - steps })
-        }
-        _ => (expr, 0),
-    }
-}
+use crate::steps::in_steps;
 
 /// A limit on a `TIMESTAMPDIFF` or its `ABS`, as comparisons of the two times.
 fn of_times(condition: &Expr) -> Option<Vec<Expr>> {
@@ -148,7 +117,7 @@ impl Outer<'_> {
         (limits.len() == 2 || self.settings.revision >= Revision::NARROWS_BANDS).then_some(())?;
         let (mut values, mut starts, mut ends) = (None, Vec::new(), Vec::new());
         for Comparison { name, inner, outer, .. } in &limits {
-            let ((inner, own), (outer, other)) = (shifted(inner), shifted(outer));
+            let ((inner, own), (outer, other)) = (in_steps(inner), in_steps(outer));
             (*values.get_or_insert([inner, outer]) == [inner, outer]).then_some(())?;
             match *name {
                 ">" | ">=" => starts.push(other - own + i128::from(*name == ">")),
