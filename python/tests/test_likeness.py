@@ -5,6 +5,7 @@ import copy
 import enum
 import operator
 import pickle
+import socket
 import sys
 import time
 from collections import namedtuple
@@ -21,11 +22,14 @@ import pytest
 import flott
 from flott import datastream as ds
 from flott.datastream import Instant, Types
+from flott.datastream.translation import Translation
 from flott.stage.pickles import key_bytes
 from flott.stage.store import PAGE_ITEMS, PagedMap
 from flott.tableapi import (
     ChangelogMode,
     EnvironmentSettings,
+    JsonQueryOnEmptyOrError,
+    JsonQueryWrapper,
     Over,
     Schema,
     Slide,
@@ -924,8 +928,9 @@ def test_fields_by_position_and_casts_to_intervals(batch):
     fields = table.select(r.get(0), r.get(1).upper_case, r.get(1).alias("own"))
     assert (fields.get_schema().get_field_names(), rows_of(fields)) == (["r$_0", "_c1", "own"], [(2, "X", "x")])
     n, millis, months = r.get(0), DataTypes.INTERVAL(DataTypes.SECOND(3)), DataTypes.INTERVAL(DataTypes.YEAR(), DataTypes.MONTH())
-    assert rows_of(table.select(start + n.cast(millis), start + n.cast(months))) == [
-        (datetime(2024, 1, 1, 0, 0, 0, 2000), datetime(2024, 3, 1))
+    overlaps = [FUNCTIONS["temporal_overlaps"](start, lit(hours).hours, start + lit(2).hours, lit(1).hours) for hours in (1, 2)]
+    assert rows_of(table.select(start + n.cast(millis), start + n.cast(months), *overlaps)) == [
+        (datetime(2024, 1, 1, 0, 0, 0, 2000), datetime(2024, 3, 1), False, True)
     ]
 
 
@@ -951,3 +956,56 @@ def test_a_strategy_keeps_an_assigner_whose_result_is_not_used(env):
     strategy.with_timestamp_assigner(lambda n, _: n)
     windows = env.from_collection([1, 2, 11]).assign_timestamps_and_watermarks(strategy).key_by(bool)
     assert list(windows.window(ds.TumblingEventTimeWindows.of(10)).reduce(operator.add).execute_and_collect()) == [3, 11]
+
+
+def test_json_query_has_options(batch):
+    json, wrapper, instead = lit('{"o": {"z": 1.0, "a": 2}, "n": 1}'), JsonQueryWrapper, JsonQueryOnEmptyOrError
+    queries = [
+        json.json_query("$.o"),
+        json.json_query("$.n", wrapper.CONDITIONAL_ARRAY),
+        json.json_query("$.o", wrapper.UNCONDITIONAL_ARRAY),
+        json.json_query("lax $.b", on_empty=instead.EMPTY_ARRAY),
+        json.json_query("strict $.b", on_error=instead.EMPTY_OBJECT),
+    ]
+    assert rows_of(batch.sql_query("SELECT 1").select(*queries)) == [('{"z":1.0,"a":2}', "[1]", '[{"a":2,"z":1.0}]', "[]", "{}")]
+
+
+def script_of(stream):
+    return "\n".join(Translation([stream._node], False, lambda name, _: name).finish([]))
+
+
+def test_a_kafka_source_is_aligned(env):
+    strategy = ds.WatermarkStrategy.for_monotonous_timestamps().with_watermark_alignment("all", ds.Duration.of_seconds(20), 500)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        source = ds.KafkaSource.builder().set_bootstrap_servers(f"127.0.0.1:{silent.getsockname()[1]}").set_topics("words")
+        words = env.from_source(source.set_value_only_deserializer(ds.SimpleStringSchema()).build(), strategy.with_idleness(1000), "words")
+        for option, value in [("group", "all"), ("max-drift", "20000 ms"), ("update-interval", "500 ms")]:
+            assert f"'scan.watermark.alignment.{option}' = '{value}'" in script_of(words)
+        assert "py:words" in StreamTableEnvironment.create(env).from_data_stream(words).explain()
+
+
+def test_other_streams_warn_that_they_are_not_aligned(env, tmp_path):
+    strategy = ds.WatermarkStrategy.for_monotonous_timestamps().with_watermark_alignment("all", 20)
+    files = ds.FileSource.for_record_stream_format(ds.StreamFormat.text_line_format(), str(tmp_path)).build()
+    with pytest.warns(flott.SqlWarning, match="'lines' is not aligned"):
+        env.from_source(files, strategy, "lines")
+    strategy = strategy.with_timestamp_assigner(lambda n, _: n).with_watermark_alignment("all", 30)
+    with pytest.warns(flott.SqlWarning, match="this stream is not aligned"):
+        windows = env.from_collection([1, 2, 11]).assign_timestamps_and_watermarks(strategy).key_by(bool)
+    assert list(windows.window(ds.TumblingEventTimeWindows.of(10)).reduce(operator.add).execute_and_collect()) == [3, 11]
+
+
+def test_a_hash_names_an_operator_without_a_uid(env):
+    def summed(stream):
+        return stream.key_by(bool).reduce(operator.add)
+
+    sums = summed(env.from_collection([1, 2])).set_uid_hash("0F" * 16)
+    sums = summed(sums).set_uid_hash("1" * 32).set_uid_hash("2" * 32)
+    sums = summed(sums).set_uid_hash("3" * 32).uid("later")
+    sums = summed(sums).uid("earlier").set_uid_hash("4" * 32)
+    assert all(f"`py:{name}`" in script_of(sums) for name in ("0f" * 16, "2" * 32, "later", "earlier"))
+    assert list(sums.execute_and_collect()) == [1, 6]
+    with pytest.raises(ValueError, match="32 hexadecimal digits"):
+        sums.set_uid_hash("own")
+    with pytest.raises(ValueError, match="two operators have the uid"):
+        script_of(summed(sums).set_uid_hash("2" * 32))

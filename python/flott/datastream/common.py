@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, timezone
 from enum import Enum
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -111,6 +111,8 @@ class WatermarkStrategy(Refusing):
     delay_ms: int | None
     assigner: Any = None
     idle_ms: int = 0
+    # The options of a source's table that align it.
+    alignment: Mapping[str, str] = field(default_factory=dict)
 
     @staticmethod
     def for_monotonous_timestamps() -> WatermarkStrategy:
@@ -132,6 +134,13 @@ class WatermarkStrategy(Refusing):
 
     def with_idleness(self, idle_timeout: Length) -> WatermarkStrategy:
         return replace(self, idle_ms=milliseconds(idle_timeout))
+
+    def with_watermark_alignment(
+        self, watermark_group: str, max_allowed_watermark_drift: Length, update_interval: Length | None = None
+    ) -> WatermarkStrategy:
+        lengths = {"max-drift": max_allowed_watermark_drift, "update-interval": update_interval}
+        options = {"group": watermark_group} | {key: f"{milliseconds(one)} ms" for key, one in lengths.items() if one is not None}
+        return replace(self, alignment={f"scan.watermark.alignment.{key}": value for key, value in options.items()})
 
 
 class Configuration(Refusing):

@@ -18,7 +18,7 @@ from .files import Files, FileSource, StreamFormat, with_empty_arrays
 from .functions import check_synchronous
 from .graph import Edge, Node, count_partitions, upstream
 from .kafka import FlinkKafkaConsumer
-from .streams import DataStream, OutputType
+from .streams import NOT_ALIGNED, DataStream, OutputType
 from .translation import TableOfStream, Translation
 from .typeinfo import PICKLED, given
 
@@ -250,6 +250,8 @@ class StreamExecutionEnvironment(Refusing):
                 remedy = "call assign_timestamps_and_watermarks after from_source"
                 warn(f"as in PyFlink, '{source_name}' ignores the timestamp assigner, and takes the times of its messages; {remedy}")
             node.watermarks = strategy
+        elif strategy and strategy.alignment and not strategy.assigner:
+            warn(f"'{source_name}' is not aligned, since {NOT_ALIGNED}")
         stream = self._source(node)
         if arrays := isinstance(source, Files) and source.empty_arrays():
             stream = stream.map(lambda row: with_empty_arrays(row, arrays), node.type)

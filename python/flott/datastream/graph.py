@@ -57,6 +57,8 @@ class Node:
     code: Any = None
     name: str | None = None
     uid: str | None = None
+    # The last one that was set. It is the uid too, unless the program has given one.
+    uid_hash: str | None = None
     tasks: int | None = None
     has_side_output: bool = False
     # In a test: rows that only move the watermark of this source to their time.

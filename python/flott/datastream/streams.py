@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import copy
 import pickle
+import re
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from flott_host.pyflink import Row
 
+from ..errors import warn
 from ..stage import operators
 from ..stage.windowing import Windows
 from .common import Length, OutputTag, Refusing, Unsupported, WatermarkStrategy, ignored, milliseconds
@@ -23,6 +25,8 @@ from .windows import CountSlidingWindowAssigner, WindowAssigner
 
 if TYPE_CHECKING:
     from .environment import ExecutionConfig, StreamExecutionEnvironment
+
+NOT_ALIGNED = "only the strategy that from_source gets with a Kafka source can pause it"
 
 T = TypeVar("T")
 U = TypeVar("U")
@@ -57,6 +61,15 @@ class Settings(Refusing):
     def uid(self: S, uid: str) -> S:
         """Names its state, which then outlasts any edit of the job."""
         self._node.uid = uid
+        return self
+
+    def set_uid_hash(self: S, uid_hash: str) -> S:
+        """Names its state, unless it has a uid."""
+        if not re.fullmatch("[0-9a-fA-F]{32}", uid_hash):
+            raise ValueError(f"a uid hash has 32 hexadecimal digits, not {uid_hash!r}")
+        if self._node.uid in (None, self._node.uid_hash):
+            self._node.uid = uid_hash
+        self._node.uid_hash = uid_hash
         return self
 
     def set_parallelism(self: S, parallelism: int) -> S:
@@ -134,6 +147,8 @@ class DataStream(Settings, Generic[T]):
         return self._then("project", operators.Map(lambda value: tuple(value[at] for at in field_indexes)), type)
 
     def assign_timestamps_and_watermarks(self, watermark_strategy: WatermarkStrategy) -> DataStream[T]:
+        if watermark_strategy.alignment:
+            warn(f"this stream is not aligned, since {NOT_ALIGNED}")
         work = operators.Timestamps(watermark_strategy.assigner) if watermark_strategy.assigner else operators.Identity()
         return self._without_key()._then("timestamps", work, self.get_type(), watermark_strategy)
 

@@ -179,6 +179,7 @@ class Translation:
             if node.watermarks and node.watermarks.delay_ms is not None:
                 columns.append(f"WATERMARK FOR {TIME} AS {delayed(TIME, node.watermarks)}")
                 more |= {"scan.watermark.idle-timeout": f"{node.watermarks.idle_ms} ms"} if node.watermarks.idle_ms else {}
+                more |= node.watermarks.alignment
         tables = [of_path(self.name(node), at) for at in range(len(source.options))]
         for name, options in zip(tables, source.options, strict=True):
             self.create_table(name, columns, options | more)

@@ -15,6 +15,8 @@ from .expressions import (
     Expression,
     JsonExistsOnError,
     JsonOnNull,
+    JsonQueryOnEmptyOrError,
+    JsonQueryWrapper,
     JsonType,
     JsonValueOnEmptyOrError,
     TimeIntervalUnit,
@@ -32,7 +34,8 @@ from .windows import Over, Session, Slide, Tumble
 # fmt: off
 __all__ = [
     "CatalogDescriptor", "ChangelogMode", "CsvTableSource", "DataTypes", "EnvironmentSettings", "ExplainDetail", "Expression",
-    "FormatDescriptor", "HiveCatalog", "JdbcCatalog", "JsonExistsOnError", "JsonOnNull", "JsonType", "JsonValueOnEmptyOrError", "Over",
+    "FormatDescriptor", "HiveCatalog", "JdbcCatalog", "JsonExistsOnError", "JsonOnNull", "JsonQueryOnEmptyOrError", "JsonQueryWrapper",
+    "JsonType", "JsonValueOnEmptyOrError", "Over",
     "ResolvedSchema", "ResultKind", "Schema", "Session", "Slide", "SqlDialect", "StatementSet", "StreamTableEnvironment", "Table",
     "TableConfig", "TableDescriptor", "TableEnvironment", "TableResult", "TimeIntervalUnit", "TimePointUnit", "Tumble", "call",
     "call_sql", "col", "lit", "udaf", "udf", "udtaf", "udtf",

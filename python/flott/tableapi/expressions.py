@@ -20,6 +20,8 @@ JsonOnNull = Enum("JsonOnNull", "NULL ABSENT")
 JsonType = Enum("JsonType", "VALUE SCALAR ARRAY OBJECT")
 JsonExistsOnError = Enum("JsonExistsOnError", "TRUE FALSE UNKNOWN ERROR")
 JsonValueOnEmptyOrError = Enum("JsonValueOnEmptyOrError", "NULL ERROR DEFAULT")
+JsonQueryWrapper = Enum("JsonQueryWrapper", "WITHOUT_ARRAY CONDITIONAL_ARRAY UNCONDITIONAL_ARRAY")
+JsonQueryOnEmptyOrError = Enum("JsonQueryOnEmptyOrError", "NULL EMPTY_ARRAY EMPTY_OBJECT ERROR")
 # Stands between the alias of a window and its property, until `select` knows the window. No text of a user has it.
 OF_WINDOW = "\0"
 # It adds numbers or joins strings, which only a table can tell. The comment sets it apart from a plus of `call_sql`.
@@ -206,8 +208,19 @@ class Expression(Refusing):
     def json_exists(self, path: str, on_error: Enum = JsonExistsOnError.FALSE) -> Expression:
         return formed("JSON_EXISTS({}, {} {} ON ERROR)", self, path, on_error)
 
-    def json_query(self, path: str) -> Expression:
-        return applied("JSON_QUERY", self, path)
+    def json_query(
+        self,
+        path: str,
+        wrapping_behavior: Enum = JsonQueryWrapper.WITHOUT_ARRAY,
+        on_empty: Enum = JsonQueryOnEmptyOrError.NULL,
+        on_error: Enum = JsonQueryOnEmptyOrError.NULL,
+    ) -> Expression:
+        wrapper, empty, error = (one.name.replace("_", " ") for one in (wrapping_behavior, on_empty, on_error))
+        # With a clause SQL gives Flink's text, and without one the text as it is written.
+        if (wrapper, empty, error) == ("WITHOUT ARRAY", "NULL", "NULL"):
+            return applied("JSON_QUERY", self, path)
+        wrapper = wrapper if wrapper == "WITHOUT ARRAY" else f"WITH {wrapper}"
+        return formed(f"JSON_QUERY({{}}, {{}} {wrapper} WRAPPER {empty} ON EMPTY {error} ON ERROR)", self, path)
 
     def json_value(
         self,
@@ -302,6 +315,10 @@ def json_array_agg(on_null: Enum, item_expr: object) -> Expression:
     return formed("JSON_ARRAYAGG({} {} ON NULL)", item_expr, on_null)
 
 
+def temporal_overlaps(left_time_point: object, left_temporal: object, right_time_point: object, right_temporal: object) -> Expression:
+    return formed("(({}, {}) OVERLAPS ({}, {}))", left_time_point, left_temporal, right_time_point, right_temporal)
+
+
 def rand_integer(bound: object, seed: object = None) -> Expression:
     return applied("RAND_INTEGER", *([] if seed is None else [seed]), bound)
 
@@ -314,7 +331,7 @@ def constant(sql: str) -> Callable[[], Expression]:
 FUNCTIONS: dict[str, Any] = {
     **{name: calling(function) for name, function in spelled(CALLS).items()},
     **{one.__name__: one for one in (Expression, JsonOnNull, TimePointUnit, col, lit, call, call_sql, json_object, json_array)},
-    **{one.__name__: one for one in (json_object_agg, json_array_agg, rand_integer)},
+    **{one.__name__: one for one in (json_object_agg, json_array_agg, rand_integer, temporal_overlaps)},
     **{name: constant(name.upper()) for name in ("current_date", "current_time", "current_timestamp")},
     **{name: constant(name.replace("_", "").upper()) for name in ("local_time", "local_timestamp")},
     **{f"{bound}_{unit}": Expression(sql, value=unit) for unit in ("ROW", "RANGE") for bound, sql in [("CURRENT", "CURRENT ROW")]},
