@@ -163,6 +163,44 @@ impl Batches {
         change: RowChange<R>,
         mut decode: impl FnMut(R, &mut [Builder]) -> Result<()>,
     ) -> Result<()> {
+        self.add(table, origin, time_ms, bytes, change, |row, rows, _| decode(row, &mut rows.row.children))
+    }
+
+    /// The same, but a bad row may be decoded again, with only the columns that `decode` is told. A pipeline deletes by key,
+    /// so an old value that no longer fits its column must not lose a delete.
+    #[doc(hidden)]
+    #[inline]
+    pub fn push_or_key<R: Copy>(
+        &mut self,
+        table: usize,
+        origin: &Origin,
+        time_ms: i64,
+        bytes: usize,
+        change: RowChange<R>,
+        mut decode: impl FnMut(R, &mut [Builder], Option<&[usize]>) -> Result<()>,
+    ) -> Result<()> {
+        self.add(table, origin, time_ms, bytes, change, |row, rows, key| {
+            match decode(row, &mut rows.row.children, None) {
+                Err(error) if key.is_some() && error.kind() == flott_schema::ErrorKind::BadInput => {
+                    rows.truncate(rows.len());
+                    decode(row, &mut rows.row.children, key)
+                }
+                decoded => decoded,
+            }
+        })
+    }
+
+    /// `decode` also gets the table's key, if that would be enough of the row.
+    #[inline]
+    fn add<R>(
+        &mut self,
+        table: usize,
+        origin: &Origin,
+        time_ms: i64,
+        bytes: usize,
+        change: RowChange<R>,
+        mut decode: impl FnMut(R, &mut Rows, Option<&[usize]>) -> Result<()>,
+    ) -> Result<()> {
         let (table, rows, bad_rows) = &mut self.tables[table];
         let (first, skipped) = (rows.len(), table.skipped);
         let (old, new, is_update) = match change {
@@ -178,7 +216,9 @@ impl Batches {
         };
         let mut add = |row: Option<R>, kind: RowKind, rows: &mut Rows| -> Result<bool> {
             let Some(row) = row else { return Ok(false) };
-            match decode(row, &mut rows.row.children) {
+            let is_key_enough =
+                kind == RowKind::Delete && !is_update && table.is_upsert && table.follower.is_some();
+            match decode(row, rows, is_key_enough.then_some(&table.primary_key)) {
                 Ok(()) => {
                     rows.row.close();
                     rows.kinds.push(kind);

@@ -157,6 +157,8 @@ pub struct Scan {
     /// Those that are not read have the type `NULL`.
     pub columns: Vec<Column>,
     pub key: Vec<usize>,
+    /// The names that columns of the key may have in older rows of the log.
+    pub former_key_names: Vec<String>,
     pub is_upsert: bool,
     /// See [`Table::is_gone`].
     pub is_gone: bool,
@@ -294,7 +296,12 @@ impl<D: Followed> Upstream for Opened<D> {
             } else {
                 self.pattern.startup
             },
-            follower: Some(Follower { scan: at, is_gone: scan.is_gone, inbox: inbox.clone() }),
+            follower: Some(Follower {
+                scan: at,
+                is_gone: scan.is_gone,
+                former_key_names: scan.former_key_names.clone(),
+                inbox: inbox.clone(),
+            }),
             ..named(&self.pattern, &scan.name)
         };
         let (tables, settings) =

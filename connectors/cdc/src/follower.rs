@@ -26,7 +26,7 @@ pub enum Event {
     Columns(Vec<(String, String)>),
     ColumnDropped(String),
     IndexDropped(String),
-    /// Rows are gone without events. Like the next three, it has the cause.
+    /// Rows are gone without events. Like the next four, it has the cause.
     Emptied(String),
     /// Values outside the key may have changed without events.
     Rewritten(String),
@@ -34,6 +34,8 @@ pub enum Event {
     Rekeyed(String),
     /// Any row may have come, gone or changed without an event.
     Doubt(String),
+    /// The same, since the capture has left out changes that may be deletes.
+    Unreadable(String),
     /// The next rows may have another key, which only the catalog tells.
     Altered,
     /// DDL has run, on any table.
@@ -69,6 +71,7 @@ impl Inbox {
 pub struct Follower {
     pub(crate) scan: usize,
     pub(crate) is_gone: bool,
+    pub(crate) former_key_names: Vec<String>,
     pub(crate) inbox: Arc<Inbox>,
 }
 

@@ -231,7 +231,29 @@ impl Table {
     }
 
     /// Where the column at `at` is among the server's: by its name, or else without regard to case.
-    pub fn position<'a>(&self, at: usize, mut names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
+    pub fn position<'a>(&self, at: usize, names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
+        self.position_by_name(at, names.clone()).or_else(|| self.former_position(at, names))
+    }
+
+    /// Of the one column of a pipeline's key that had another name.
+    fn former_position<'a>(&self, at: usize, names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
+        let former = &self.follower.as_ref()?.former_key_names;
+        let lacking =
+            self.primary_key.iter().filter(|own| self.position_by_name(**own, names.clone()).is_none());
+        lacking.eq([&at]).then_some(())?;
+        // Another column may have taken the name.
+        let is_former = |name: &str| {
+            former.iter().any(|own| own == name) && self.columns.iter().all(|own| own.name != name)
+        };
+        let mut found = names.enumerate().filter(|(_, name)| is_former(name));
+        Some(found.next().filter(|_| found.next().is_none())?.0)
+    }
+
+    fn position_by_name<'a>(
+        &self,
+        at: usize,
+        mut names: impl Iterator<Item = &'a str> + Clone,
+    ) -> Option<usize> {
         let wanted = &self.columns[at].name;
         let exact = names.clone().position(|name| name == wanted);
         exact.or_else(|| names.position(|name| name.eq_ignore_ascii_case(wanted)))

@@ -3,6 +3,7 @@
 mod cluster;
 mod departures;
 mod files;
+mod keeping;
 mod keys;
 mod mending;
 mod random;

@@ -78,6 +78,11 @@ fn conversions_of_mysql_are_followed() {
         ("quoted", &table("INT", "NULL"), r"SET sql_mode = 'NO_BACKSLASH_ESCAPES'; ALTER TABLE @ COMMENT 'C:\', MODIFY v INT NOT NULL"),
         ("padded", &table("CHAR(5)", "'a'"), "SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH,STRICT_ALL_TABLES'; ALTER TABLE @ MODIFY v VARCHAR(9)"),
         (
+            "collated",
+            "CREATE TABLE @ (id INT PRIMARY KEY, v VARCHAR(9), a INT AS (v = 'A')); INSERT INTO @ (id, v) VALUES (1, 'a')",
+            "SET sql_mode = DEFAULT; ALTER TABLE @ MODIFY v VARCHAR(9) COLLATE utf8mb4_bin",
+        ),
+        (
             "zoned",
             "SET time_zone = '+09:00'; CREATE TABLE @ (id INT PRIMARY KEY, v TIMESTAMP NULL, d DATE AS (DATE(v)) STORED);
              INSERT INTO @ (id, v) VALUES (1, '2020-01-02 03:00'); SET time_zone = DEFAULT",

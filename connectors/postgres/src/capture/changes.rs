@@ -346,7 +346,7 @@ impl<'a> Changes<'a> {
         // The identity may have been another for only a moment, which no look at the catalog sees.
         let logs_key = || self.described[&self.tables[layout.table].oid].logs_key(layout);
         if lacks_old && !((scan.is_upsert || scan.is_copied) && logs_key()) {
-            if scan.report(|| Event::Doubt("the log lacks the old row of a change".into())) {
+            if scan.report(|| Event::Unreadable("the log lacks the old row of a change".into())) {
                 return Ok(());
             }
             return Err(Error::configuration(format!(
@@ -390,8 +390,15 @@ impl<'a> Changes<'a> {
             (None, _) => RowChange::Insert(any),
         };
         let columns = layout.columns.as_mut().map_err(|why| Error::configuration(&*why))?;
-        let decode = |row, builders: &mut _| columns.decode(row, builders);
-        self.batches.push(layout.scan, &layout.origin, transaction.time_ms, any.message.len(), change, decode)
+        let decode = |row, builders: &mut _, only: Option<&_>| columns.decode(row, builders, only);
+        self.batches.push_or_key(
+            layout.scan,
+            &layout.origin,
+            transaction.time_ms,
+            any.message.len(),
+            change,
+            decode,
+        )
     }
 
     /// Compares a version of a table with the one whose rows were sent before.
@@ -503,7 +510,7 @@ impl<'a> Changes<'a> {
         let mut decode = |kept: &Kept, builders: &mut [Builder]| {
             let columns =
                 self.layouts[kept.layout].columns.as_mut().map_err(|why| Error::configuration(&*why))?;
-            columns.decode(Row { message: &kept.message, cells: &kept.cells }, builders)
+            columns.decode(Row { message: &kept.message, cells: &kept.cells }, builders, None)
         };
         // A bad row was never sent, and must not fail the job after the user has corrected it.
         let mut try_row = |row: &Kept| {

@@ -96,10 +96,12 @@ impl Columns {
         self.0.iter().map(|column| column.position).filter(|at| row.cells[*at] == Cell::Unchanged).collect()
     }
 
-    /// Decodes a row of the log.
+    /// Decodes a row of the log, or `only` these declared columns of it.
     #[inline]
-    pub fn decode(&mut self, row: Row<'_>, builders: &mut [Builder]) -> Result<()> {
-        for column in &mut self.0 {
+    pub fn decode(&mut self, row: Row<'_>, builders: &mut [Builder], only: Option<&[usize]>) -> Result<()> {
+        for column in
+            self.0.iter_mut().filter(|column| only.is_none_or(|only| only.contains(&column.declared)))
+        {
             match row.cells[column.position] {
                 Cell::Null => {}
                 Cell::Unchanged => return Err(column.unchanged()),

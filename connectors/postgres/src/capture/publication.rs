@@ -186,7 +186,7 @@ impl Publication {
         {
             problems.add(
                 match self.exists {
-true => format!("the publication '{}' lacks tables, which this job may not add", self.name),
+true => format!("the publication '{}' lacks tables, such as {}, which this job may not add", self.name, self.missing(catalog)[0].quoted()),
 false => format!("the publication '{}' is missing, and only a role that owns the tables and has CREATE on the database may create it", self.name),
 },
                 statement,

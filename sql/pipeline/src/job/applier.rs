@@ -89,7 +89,7 @@ impl Applier {
 
     pub fn gather(&mut self, tables: &Tables, at: usize, rows: ChangeBatch) {
         let link = &tables.links[at];
-        if rows.is_empty() || tables.skips(link) {
+        if rows.is_empty() {
             return;
         }
         self.due.get_or_insert_with(|| {

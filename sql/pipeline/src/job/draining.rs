@@ -10,6 +10,7 @@ use flott_schema::Result;
 
 use super::state::{LinkState, Phase};
 use super::supervisor::Session;
+use super::tables::lost_deletes;
 use crate::definition::{Behavior, Change};
 use crate::plan::Plan;
 
@@ -41,6 +42,15 @@ impl Session<'_> {
         !self.draining.ends.is_empty() && self.tables.links.iter().any(|link| is_over(&link.state))
     }
 
+    /// Whether it follows the log into a table that keeps rows or is shared.
+    fn is_never_swept(&self, link: &LinkState) -> bool {
+        let running = self.tables.targets.iter().map(|target| &target.state);
+        let target = running.chain(&self.state.targets).find(|target| target.name == link.target);
+        link.phase == Phase::Following
+            && !self.tables.is_stream
+            && (self.tables.are_shared || target.is_some_and(|target| target.keeps_rows))
+    }
+
     /// Whether the links of one table can go on as they are. An edit may have changed its rules, or the user dropped its target.
     fn can_drain(&mut self, links: &[&LinkState]) -> Result<bool> {
         let alone =
@@ -63,22 +73,34 @@ impl Session<'_> {
         links: &[LinkState],
     ) -> Result<(Plan, bool)> {
         let (pipeline, before) = (&*self.task.pipeline, std::mem::take(&mut self.draining));
-        let present = BTreeSet::from_iter(sources.iter().map(|(source, _)| &source.name));
+        let copies_stay =
+            !pipeline.policy.allows(Change::DropTable) || self.tables.is_stream || self.tables.are_shared;
+        let may_drain =
+            copies_stay && pipeline.is_endless() && pipeline.policy.behavior != Behavior::Exception;
+        let ids = BTreeMap::from_iter(sources.iter().map(|(source, _)| (&source.name, source.id)));
+        let is_gone = |link: &&LinkState| match ids.get(&link.source.name) {
+            // The snapshot of a successor would not bring its last changes to the rows that stay.
+            Some(id) => link.is_gone || *id != link.source.id && may_drain && self.is_never_swept(link),
+            None => true,
+        };
+        let names = BTreeSet::from_iter(links.iter().filter(is_gone).map(|link| &link.source.name));
         let mut gone = BTreeMap::<_, Vec<_>>::new();
-        for link in links.iter().filter(|link| link.is_gone || !present.contains(&link.source.name)) {
+        for link in links.iter().filter(|link| names.contains(&link.source.name)) {
             gone.entry(&link.source.name).or_default().push(link);
         }
         gone.retain(|name, _| pipeline.wants(name));
+        for link in
+            gone.values().flatten().filter(|link| !link.is_gone && ids.contains_key(&link.source.name))
+        {
+            self.say(lost_deletes(
+                link,
+                "another table has taken its name, and the job misses the first deletes in it",
+            ));
+        }
         if sources.extract_if(.., |(source, _)| gone.contains_key(&source.name)).count() > 0 {
             (self.digest, self.next_look) = (None, Instant::now());
         }
-        let copies_stay =
-            !pipeline.policy.allows(Change::DropTable) || self.tables.is_stream || self.tables.are_shared;
-        if gone.is_empty()
-            || !copies_stay
-            || !pipeline.is_endless()
-            || pipeline.policy.behavior == Behavior::Exception
-        {
+        if gone.is_empty() || !may_drain {
             return Ok((Plan::new(pipeline, &*self.mirror, sources)?, false));
         }
         // A table that has only now gone explains an error too.

@@ -70,11 +70,13 @@ impl Session<'_> {
                 return Err(refusal(&source.name, cause));
             }
             Event::Emptied(cause) if !policy.allows(Change::TruncateTable) => {
-                self.keep_rows(self.tables.links[at].target, &source.name.clone(), cause)?;
+                let target = self.tables.links[at].target;
+                let had_to_sweep = self.tables.targets[target].state.must_sweep;
+                self.keep_rows(target, &source.name.clone(), cause)?;
                 let link = &mut self.tables.links[at];
                 link.state.last_change = Some((now_ms(), cause.clone()));
-                if link.is_waiting() {
-                    // Only its snapshot would have had all that the log delivers meanwhile.
+                if link.is_waiting() || had_to_sweep {
+                    // Only its snapshot and a sweep would have had all that the log delivers meanwhile.
                     let name = link.state.source.name.clone();
                     self.say(format!(
                         "table '{name}' has lost rows before the job could read it again, so the kept rows may lack their last changes"
@@ -94,6 +96,10 @@ impl Session<'_> {
                 (cause.clone(), true)
             }
             Event::Doubt(cause) | Event::Rekeyed(cause) => (cause.clone(), true),
+            Event::Unreadable(cause) => {
+                self.warn_of_lost_deletes(at, cause);
+                (cause.clone(), true)
+            }
             Event::Rewritten(cause) => (cause.clone(), false),
             _ => return Ok(()),
         };

@@ -27,7 +27,7 @@ impl Link {
     fn note_new_keys(&mut self) {
         let doubt = &mut self.state.key_doubt;
         doubt.may_have_new_values = true;
-        // The log's rows with the former name have no key, and are dropped.
+        // The log's rows with a former name may have no key, and are then dropped.
         doubt.may_lack_rows |= !doubt.former_names.is_empty();
     }
 

@@ -507,14 +507,9 @@ impl Session<'_> {
                 key_doubt: KeyDoubt::unread(),
             };
             self.tables.targets[link.target].pause();
-            self.tables.links.push(Link {
-                state,
-                target: link.target,
-                conversion,
-                after: None,
-                is_fresh: is_created && is_read,
-                work: None,
-            });
+            self.tables
+                .links
+                .push(Link { is_fresh: is_created && is_read, ..Link::new(state, link.target, conversion) });
             return Ok(());
         };
         // A shard that has lost a column leaves its values in the merged table.
@@ -556,7 +551,7 @@ impl Session<'_> {
                 if let Phase::Waiting { clears } = &mut state.phase {
                     *clears |= !self.tables.is_stream;
                 }
-                Link { state, target: link.target, conversion, after: None, is_fresh: false, work: None }
+                Link::new(state, link.target, conversion)
             }
         };
         (own.state.source, own.state.rule) = (link.source.clone(), link.shape.rule);

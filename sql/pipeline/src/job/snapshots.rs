@@ -179,6 +179,7 @@ impl Session<'_> {
             parts.clone(),
         );
         (link.state.phase, link.after, link.work) = (Phase::Reading { parts }, None, Some(work.clone()));
+        link.bad_rows = None;
         self.readers.begin(work);
         Ok(())
     }

@@ -19,7 +19,7 @@ use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::Settings;
-use super::applier::{Applier, Failure, Source};
+use super::applier::{Applier, Source};
 use super::draining::Draining;
 use super::readers::Readers;
 use super::state::{Head, History, Phase, State};
@@ -208,6 +208,8 @@ impl<'a> Session<'a> {
             self.applier.floor =
                 self.mirror.claim(attempt, &any, &self.history.commits)?.min(self.inspector.end()?);
         }
+        // The job may fail again before it comes to rest.
+        self.take_requests()?;
         self.publish()
     }
 
@@ -253,10 +255,9 @@ impl<'a> Session<'a> {
         }
         let is_idle = match (polled?, &mut self.log) {
             (Poll::Ready(batches), Some(log)) => {
+                let position = log.position().unwrap_or(0);
                 log.accept();
-                batches
-                    .into_iter()
-                    .for_each(|(at, rows)| self.applier.gather(&self.tables, at as usize, rows));
+                batches.into_iter().try_for_each(|(at, rows)| self.gather(at as usize, rows, position))?;
                 false
             }
             _ => true,
@@ -297,21 +298,11 @@ impl<'a> Session<'a> {
             log: self.log.as_deref(),
             stop: self.task.feeder.stop(),
         };
-        let Failure(links, error) = match self.applier.write(&mut self.tables, source) {
-            Ok(rows) => {
-                self.rows += rows;
-                return Ok(true);
-            }
-            Err(failure) => failure,
-        };
-        // The row may be gone by now, or older than its column. If it is still there, the snapshot fails at it.
-        if error.kind() != ErrorKind::BadInput || links.iter().any(|at| self.tables.links[*at].is_waiting()) {
-            return Err(error);
+        match self.applier.write(&mut self.tables, source) {
+            Ok(rows) => self.rows += rows,
+            Err(failure) => return self.pass_bad_row(failure).map(|()| false),
         }
-        self.applier.roll_back();
-        self.say(format!("{error}; the job reads the table again, in case that row has changed since"));
-        links.into_iter().for_each(|at| self.tables.reread(at, true));
-        self.restart_log().map(|()| false)
+        Ok(true)
     }
 
     fn commit(&mut self) -> Result<bool> {

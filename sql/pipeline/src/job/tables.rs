@@ -18,9 +18,19 @@ pub struct Link {
     pub conversion: Arc<Conversion>,
     /// While it waits: the position that the log must pass first. No later row is older than the table's columns.
     pub after: Option<u64>,
+    /// While it waits, after a row was refused.
+    pub bad_rows: Option<BadRows>,
     /// Nothing has been written for it, to a target that this attempt has created.
     pub is_fresh: bool,
     pub work: Option<Arc<Work>>,
+}
+
+/// Which part of the log has bad rows, so that only its deletes are written.
+#[derive(Clone, Copy, PartialEq)]
+pub enum BadRows {
+    UpTo(u64),
+    /// All before the snapshot. A backlog may have many, and each would start the capture anew.
+    Anywhere,
 }
 
 pub struct Target {
@@ -50,11 +60,23 @@ pub fn link_name(state: &LinkState) -> (TableName, TableName) {
     (state.source.name.clone(), state.target.clone())
 }
 
+/// A warning.
+pub fn lost_deletes(LinkState { source, target, .. }: &LinkState, cause: &str) -> String {
+    format!(
+        "table '{}': {cause}, so '{target}' may keep rows that were deleted; `flott verify` names them",
+        source.name
+    )
+}
+
 pub fn now_ms() -> i64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
 }
 
 impl Link {
+    pub fn new(state: LinkState, target: usize, conversion: Arc<Conversion>) -> Self {
+        Link { state, target, conversion, after: None, bad_rows: None, is_fresh: false, work: None }
+    }
+
     /// Notes how far its snapshot is. It goes on from there.
     pub fn pause(&mut self) {
         if let Some(work) = self.work.take() {
@@ -98,6 +120,7 @@ impl Tables {
             name: link.state.source.name.clone(),
             columns: link.conversion.columns.clone(),
             key: link.conversion.source_key.clone(),
+            former_key_names: link.state.key_doubt.former_names.clone(),
             is_upsert: self.is_upsert(link),
             is_gone: link.state.is_gone,
         };

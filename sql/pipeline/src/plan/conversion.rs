@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use arrow_array::Array;
 use arrow_array::cast::AsArray;
+use arrow_array::{Array, BooleanArray};
 use flott_cdc::follow::SourceTable;
 use flott_connector_base::mirror::Layout;
 use flott_connector_base::write::is_delete;
@@ -33,6 +33,8 @@ pub struct Conversion {
     pub key_columns: Vec<(usize, String)>,
     /// Gives the layout's columns, and then whether the row passes the filter.
     program: Program,
+    /// If that can fail: the same with NULL outside the key of a delete, which a further column marks.
+    sparing_deletes: Option<Program>,
     pub has_filter: bool,
 }
 
@@ -108,9 +110,19 @@ impl Conversion {
             }
         }
         outputs.extend(shape.filter.clone());
+        let names = Vec::from_iter(columns.iter().map(|one| one.name.clone()).chain(["is_delete".into()]));
+        let program = |outputs: &[Expr]| Program::new(None, outputs, zone).map(|it| it.with_names(&names));
+        let spared = |(at, expr): (usize, &Expr)| match expr.can_fail() && !layout.key.contains(&at) {
+            true => Expr::call(
+                "IF",
+                vec![Expr::column(columns.len(), Type::Boolean), Expr::null(expr.ty.clone()), expr.clone()],
+            ),
+            false => Ok(expr.clone()),
+        };
+        let sparing = || program(&outputs.iter().enumerate().map(spared).collect::<Result<Vec<_>>>()?);
         Ok(Conversion {
-            program: Program::new(None, &outputs, zone)?
-                .with_names(&Vec::from_iter(columns.iter().map(|one| one.name.clone()))),
+            program: program(&outputs)?,
+            sparing_deletes: outputs.iter().any(Expr::can_fail).then(sparing).transpose()?,
             source: source.clone(),
             rows: *rows,
             columns,
@@ -144,7 +156,18 @@ impl Conversion {
         let of_row = |error: Error| {
             error.with_kind(ErrorKind::BadInput).at(format!("the transform of '{}'", self.source.name))
         };
-        let computed = self.program.run(rows, now_ms).map_err(of_row)?;
+        let computed = match (self.program.run(rows, now_ms), &self.sparing_deletes) {
+            // A delete may have NULLs for its other columns, or a value that was refused when it came.
+            (Err(_), Some(program)) if filtered == Filtered::Deleted => {
+                let marks = BooleanArray::from_iter(
+                    (0..rows.len()).map(|row| Some(rows.kinds().get(row) == RowKind::Delete)),
+                );
+                let marked = ChangeBatch::new(rows.len(), [rows.columns(), &[Arc::new(marks)]].concat())?;
+                program.run(&marked.with_kinds(rows.kinds().clone())?, now_ms)
+            }
+            (computed, _) => computed,
+        };
+        let computed = computed.map_err(of_row)?;
         let Some((passed, columns)) = computed.columns().split_last().filter(|_| self.has_filter) else {
             return Ok(computed);
         };

@@ -185,7 +185,7 @@ impl Decoder {
 
     /// Inserts and deletes a row. A bad row was never sent, and must not fail the job after the user has corrected it.
     pub fn push_ghost(&self, row: &Image, time_ms: i64, to: &mut Batches) -> Result<()> {
-        match to.try_row(self.scan, |builders| self.decode(row, builders)) {
+        match to.try_row(self.scan, |builders| self.decode(row, builders, None)) {
             Err(error) if error.kind() == ErrorKind::BadInput => Ok(()),
             _ => {
                 self.push(None, Some(row), time_ms, to).and_then(|()| self.push(Some(row), None, time_ms, to))
@@ -195,17 +195,19 @@ impl Decoder {
 
     #[inline]
     fn add(&self, change: RowChange<&Image>, bytes: usize, time_ms: i64, to: &mut Batches) -> Result<()> {
-        to.push(self.scan, &self.origin, time_ms, bytes, change, |image, builders| {
-            self.decode(image, builders)
+        to.push_or_key(self.scan, &self.origin, time_ms, bytes, change, |image, builders, only| {
+            self.decode(image, builders, only)
         })
     }
 
     #[inline]
-    fn decode(&self, image: &Image, builders: &mut [Builder]) -> Result<()> {
+    fn decode(&self, image: &Image, builders: &mut [Builder], only: Option<&[usize]>) -> Result<()> {
         let (columns, scratch) = &mut *self.columns.borrow_mut();
-        columns.iter_mut().try_for_each(|(at, form, mapping)| {
-            mapping.append(image.value(form, scratch).ok_or_else(undecodable)?, &mut builders[*at])
-        })
+        columns.iter_mut().filter(|(at, ..)| only.is_none_or(|only| only.contains(at))).try_for_each(
+            |(at, form, mapping)| {
+                mapping.append(image.value(form, scratch).ok_or_else(undecodable)?, &mut builders[*at])
+            },
+        )
     }
 
     pub fn report_zero_dates(&self) {

@@ -11,7 +11,7 @@ impl Log<'_> {
         self.outbox.capture.tables[0].follower.is_some()
     }
 
-    fn report(&self, name: &TableName, event: Event) {
+    pub(super) fn report(&self, name: &TableName, event: Event) {
         for scan in self.scans_of(name) {
             self.outbox.capture.tables[scan].report(|| event.clone());
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flott_cdc::Event;
 use flott_cdc::{Origin, Startup};
 use flott_connectors::change::untyped::is_copy_of_tool;
 use flott_dataflow::notices;
@@ -74,9 +75,12 @@ impl Log<'_> {
 
     fn refuse_write(&mut self, tables: &[TableName]) -> Result<()> {
         if self.is_followed() {
-            tables
-                .iter()
-                .for_each(|name| self.doubt(name, "a change was logged as a statement, without its rows"));
+            tables.iter().for_each(|name| {
+                self.report(
+                    name,
+                    Event::Unreadable("a change was logged as a statement, without its rows".into()),
+                )
+            });
         }
         let Some(name) = tables.iter().find(|name| !self.readers(name).is_empty()) else { return Ok(()) };
         Err(Error::configuration(format!(
@@ -134,7 +138,7 @@ impl Log<'_> {
                 if is_lenient {
                     self.compare_lenient(&name, &alterations, &before)?;
                 }
-                self.compare_zoned(&name, &alterations, &before)?;
+                self.doubt_generated(&name, &alterations, &before)?;
                 self.compare_generated(&name, &alterations, &before, is_lenient)?;
                 for alteration in alterations {
                     if let Alteration::RenameTable(to) = alteration {
@@ -307,31 +311,40 @@ impl Log<'_> {
         Ok(())
     }
 
-    /// A copy of a table computes its generated columns anew, in the time zone of its own session.
-    fn compare_zoned(
+    /// A copy of a table computes its generated columns anew, in the time zone of its own session. A text that is redefined may
+    /// have another collation, which no layout has.
+    fn doubt_generated(
         &mut self,
         name: &TableName,
         alterations: &[Alteration],
         before: &Progress,
     ) -> Result<()> {
-        let Some(layout) = before.layout(name).filter(|_| !self.scans_of(name).is_empty()) else {
-            return Ok(());
-        };
         let copies = |one: &Alteration| {
             matches!(
                 one,
                 Alteration::Change { .. } | Alteration::Copies | Alteration::Charset { converts: true, .. }
             )
         };
-        let is_instant = |input: &String| layout.column(input).is_some_and(|column| column.ty == "timestamp");
-        if !alterations.iter().any(copies) || layout.columns.iter().all(|column| column.ty != "timestamp") {
+        let copied = before.layout(name).filter(|_| alterations.iter().any(copies));
+        let instants =
+            copied.iter().flat_map(|layout| &layout.columns).filter(|column| column.ty == "timestamp");
+        let texts = alterations.iter().filter_map(|one| match one {
+            Alteration::Change { column, .. } if column.is_text() => {
+                Some((&column.name, "with another collation"))
+            }
+            _ => None,
+        });
+        let doubts =
+            Vec::from_iter(instants.map(|column| (&column.name, "in another time zone")).chain(texts));
+        if doubts.is_empty() || self.scans_of(name).is_empty() {
             return Ok(());
         }
         self.server.revive()?;
         let (generated, read) = (catalog::generated(&mut self.server, name)?, self.columns_read(name));
-        for column in generated.iter().filter(|column| column.inputs.iter().any(is_instant)) {
-            let cause =
-                format!("ALTER TABLE may have computed its column '{}' in another time zone", column.name);
+        for column in generated {
+            let is_input = |(input, _): &&(&String, _)| column.inputs.iter().any(|own| same_name(own, input));
+            let Some((_, how)) = doubts.iter().find(is_input) else { continue };
+            let cause = format!("ALTER TABLE may have computed its column '{}' {how}", column.name);
             if self.is_followed() {
                 self.doubt(name, &cause);
             } else if read.iter().any(|read| same_name(read, &column.name)) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use flott_cdc::Origin;
+use flott_cdc::{Event, Origin};
 use flott_schema::{Error, ErrorCode, Result};
 
 use super::super::binlog::table_map::{self, Stored};
@@ -59,7 +59,10 @@ impl Log<'_> {
             columns = stored;
             match self.identify(&name, &columns) {
                 Err(error) if error.code() == ErrorCode::IncompatibleState && self.is_followed() => {
-                    self.doubt(&name, "the log does not name the columns that it had");
+                    self.report(
+                        &name,
+                        Event::Unreadable("the log does not name the columns that it had".into()),
+                    );
                     scans.clear();
                 }
                 identified => identified?,
