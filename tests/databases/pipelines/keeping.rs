@@ -1,6 +1,7 @@
 //! Targets that keep rows or are shared. No sweep mends them, so they need each delete of the log.
 
 use super::{Pipeline, Target};
+use crate::servers::clickhouse;
 use crate::servers::database::Product;
 
 /// Its target keeps the row 1, and its source has 2 to 4. `u` is another table.
@@ -51,6 +52,91 @@ fn a_delete_arrives_though_its_key_was_renamed_since() {
     }
 }
 
+/// The key of `t` has two columns, and the target keeps the row (1, '2020-01-01').
+fn with_a_kept_pair(product: Product, target: Target, column: &str) -> Option<Pipeline> {
+    let source = product.database()?;
+    source.run(&format!(
+        "CREATE TABLE t (a INT, b {column}, PRIMARY KEY (a, b)); INSERT INTO t VALUES (1, '2020-01-01')"
+    ));
+    let mut pipeline = Pipeline::new(&source, &target, "");
+    pipeline.start();
+    pipeline.await_rows("t", "a", &[1]);
+    pipeline.wait_for("1 following");
+    source.run("TRUNCATE t; INSERT INTO t VALUES (2, '2020-01-02'), (3, '2020-01-03')");
+    pipeline.await_rows("t", "a", &[1, 2, 3]);
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    Some(pipeline)
+}
+
+#[test]
+fn a_delete_arrives_though_two_columns_of_its_key_were_renamed_since() {
+    for product in [Product::Postgres, Product::Mysql] {
+        let target = product.database().map(Target::Jdbc);
+        let Some(mut pipeline) = target.and_then(|to| with_a_kept_pair(product, to, "DATE")) else {
+            continue;
+        };
+        pipeline.source.run(
+            "DELETE FROM t WHERE a = 2; ALTER TABLE t RENAME COLUMN a TO x; ALTER TABLE t RENAME COLUMN b TO y",
+        );
+        pipeline.start();
+        pipeline.await_rows("t", "x", &[1, 3]);
+    }
+}
+
+#[test]
+fn a_key_that_clickhouse_refuses_stops_nothing_once_it_is_deleted() {
+    for column in ["DATE", "TIMESTAMP"] {
+        let target = clickhouse::recent().map(Target::ClickHouse);
+        let Some(mut pipeline) = target.and_then(|to| with_a_kept_pair(Product::Postgres, to, column)) else {
+            return;
+        };
+        pipeline.source.run("INSERT INTO t VALUES (4, '9999-12-31'), (5, '2299-12-31')");
+        pipeline.source.run("DELETE FROM t WHERE a IN (2, 4)");
+        pipeline.start();
+        pipeline.await_rows("t", "a", &[1, 3, 5]);
+        pipeline.source.run("INSERT INTO t VALUES (6, '1899-12-31')");
+        pipeline.wait_for("\"1899-12-31");
+        pipeline.source.run("DELETE FROM t WHERE a IN (5, 6)");
+        pipeline.await_rows("t", "a", &[1, 3]);
+    }
+}
+
+#[test]
+fn a_session_of_mysql_may_log_only_some_columns() {
+    let Some(mut pipeline) = with_a_kept_row([Product::Mysql; 2], "INT DEFAULT 9", "") else { return };
+    let minimal = |pipeline: &Pipeline, statements: &str| {
+        pipeline
+            .source
+            .run(&format!("SET binlog_row_image = MINIMAL; {statements}; SET binlog_row_image = FULL"))
+    };
+    minimal(&pipeline, "DELETE FROM t WHERE id = 2");
+    pipeline.await_rows("t", "id", &[1, 3, 4]);
+    assert!(!pipeline.output().contains("binlog_row_image"));
+    minimal(
+        &pipeline,
+        "UPDATE t SET id = 5 WHERE id = 3; UPDATE t SET c = 0 WHERE id = 4; INSERT INTO t (id) VALUES (6)",
+    );
+    pipeline.await_rows("t", "id, c", &["1|1", "4|0", "5|3", "6|9"]);
+    pipeline.wait_for("binlog_row_image = FULL");
+}
+
+#[test]
+fn a_table_of_mysql_that_had_another_name_gets_a_warning() {
+    let (away, back) =
+        ("RENAME TABLE t TO _t_old; DELETE FROM _t_old WHERE id = 2", "RENAME TABLE _t_old TO t");
+    let Some(mut pipeline) = with_a_kept_row([Product::Mysql; 2], "INT", "") else { return };
+    pipeline.await_checkpoint();
+    pipeline.kill();
+    pipeline.source.run(&format!("{away}; {back}"));
+    pipeline.start();
+    pipeline.wait_for("had another name, so");
+    pipeline.source.run(away);
+    pipeline.wait_for("was dropped or renamed");
+    pipeline.source.run(back);
+    pipeline.wait_for("before the job follows it");
+}
+
 #[test]
 fn a_delete_arrives_though_the_transform_fails_for_its_nulls() {
     let share = "transform:\n  - source-table: public.t\n    projection: id, 12 / COALESCE(c, 0) AS c";
@@ -84,12 +170,14 @@ fn a_delete_that_cannot_be_read_gets_a_warning() {
     let Some(mut pipeline) = with_a_kept_row([Product::Postgres; 2], "INT", "") else { return };
     pipeline.await_checkpoint();
     pipeline.kill();
-    pipeline
-        .source
-        .run("ALTER TABLE t RENAME id TO a; DELETE FROM t WHERE a = 2; ALTER TABLE t RENAME a TO b");
+    pipeline.source.run(
+        "ALTER TABLE t RENAME id TO a; DELETE FROM t WHERE a = 4; ALTER TABLE t REPLICA IDENTITY FULL;
+         DELETE FROM t WHERE a = 2; ALTER TABLE t RENAME a TO b",
+    );
     pipeline.start();
     pipeline.wait_for("deletes without a key");
-    pipeline.await_rows("t", "b", &[1, 2, 3, 4]);
+    // The log has marked the key of the first delete.
+    pipeline.await_rows("t", "b", &[1, 2, 3]);
     pipeline.source.run(
         "BEGIN; ALTER TABLE t ALTER c SET NOT NULL; CREATE UNIQUE INDEX by_c ON t (c); ALTER TABLE t REPLICA IDENTITY USING INDEX by_c;
          DELETE FROM t WHERE b = 3; ALTER TABLE t REPLICA IDENTITY DEFAULT; COMMIT",

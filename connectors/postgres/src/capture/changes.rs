@@ -10,7 +10,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use super::catalog::{Catalog, row};
 use super::follow::logged;
 use super::ghosts::{Ghost, Ghosts};
-use super::layout::{Columns, Layout, check_swap, check_widening};
+use super::layout::{Columns, Layout, check_swap, check_widening, with_key_names};
 use super::options::{Capture, scan_position};
 use super::pgoutput::{Cell, Message, Old, Parser, Relation, Row};
 use super::progress::{Attribute, Captured, Fingerprint, Lsn, Position, Progress};
@@ -248,17 +248,18 @@ impl<'a> Changes<'a> {
             let database = &self.capture.settings[scan].login.database;
             let origin = Origin::new(database, Some(&relation.schema), &relation.name, table.version);
             let (attributes, control) = (relation.columns.clone(), &mut self.control);
-            let names = || attributes.iter().map(|column| &*column.name);
+            let named = with_key_names(&scans[scan], &relation);
+            let names = || named.columns.iter().map(|column| &*column.name);
             let declared = scans[scan].primary_key.iter().filter_map(|at| scans[scan].position(*at, names()));
             let declared_key: Vec<_> = declared.collect();
-            let identity = relation.identity.iter().filter_map(|name| names().position(|one| one == name));
+            let identity = named.identity.iter().filter_map(|name| names().position(|one| one == name));
             let columns = || attributes.iter().map(|column| (column.name.clone(), logged(column))).collect();
             let is_followed = scans[scan].report(|| Event::Columns(columns()));
             layouts.push(self.layouts.len());
             self.layouts.push(Layout {
                 table: at,
                 scan,
-                columns: Columns::new(&scans[scan], table, &origin, &attributes, control)?,
+                columns: Columns::new(&scans[scan], table, &origin, &named.columns, control)?,
                 is_adopted: is_followed,
                 row_key: if relation.has_full_identity { declared_key.clone() } else { identity.collect() },
                 declared_key,

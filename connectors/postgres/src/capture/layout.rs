@@ -5,7 +5,7 @@ use flott_connector_base::columns::Builder;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
-use super::pgoutput::{Cell, Row};
+use super::pgoutput::{Cell, Relation, Row};
 use super::progress::{Attribute, Captured};
 use super::slot::START_ANEW;
 use crate::client::{Bytes, Connection};
@@ -130,6 +130,27 @@ impl Column {
         ))
         .with_remedy(format!("run ALTER TABLE .. REPLICA IDENTITY FULL, {START_ANEW}"))
     }
+}
+
+/// A pipeline may have missed several renames of its key. The log marks the key's columns, which then tell by their place.
+pub fn with_key_names(scan: &Table, relation: &Relation) -> Relation {
+    let (mut named, names) = (relation.clone(), relation.columns.iter().map(|column| &*column.name));
+    if scan.follower.is_none()
+        || relation.has_full_identity
+        || relation.identity.len() != scan.primary_key.len()
+    {
+        return named;
+    }
+    for &at in scan.primary_key.iter().filter(|at| scan.position(**at, names.clone()).is_none()) {
+        let is_unknown = |column: &&mut Attribute| scan.columns.iter().all(|own| own.name != column.name);
+        if let Some(column) = named.columns.get_mut(at).filter(is_unknown)
+            && let Some(marked) = named.identity.iter_mut().find(|name| **name == column.name)
+        {
+            marked.clone_from(&scan.columns[at].name);
+            column.name.clone_from(marked);
+        }
+    }
+    named
 }
 
 /// A change of a column's type rewrites its values without an event.

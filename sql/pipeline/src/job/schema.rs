@@ -415,7 +415,10 @@ impl Session<'_> {
         let mut state =
             state.filter(|_| outlook.comment.is_some() || self.tables.is_stream).cloned().unwrap_or_default();
         (state.name, state.known) = (name.clone(), outlook.steps.known(wanted).into());
-        state.keeps_rows |= former.is_some_and(|(_, keeps_rows)| keeps_rows);
+        if former.is_some_and(|(_, keeps_rows)| keeps_rows) {
+            state.keeps_rows = true;
+            self.say(format!("the target '{name}' gets a table again, and keeps the rows that this has lost before the job follows it"));
+        }
         if is_foreign && !pipeline.shares_targets && self.has_rows(&layout)? {
             state.keeps_rows = true;
             self.say(format!("the target '{name}' has rows already, and keeps those that the source lacks; `flott resync` removes them"));

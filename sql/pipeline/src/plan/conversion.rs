@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, BooleanArray};
 use flott_cdc::follow::SourceTable;
+use flott_connector_base::columns::Cells;
 use flott_connector_base::mirror::Layout;
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
@@ -13,7 +14,7 @@ use flott_expr::{Expr, ExprKind, Program};
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::{Column, Type, ZoneId};
 
-use super::hashing::Hasher;
+use super::hashing::{Hasher, is_in_far_year};
 use super::{Link, Wanted};
 
 pub struct Conversion {
@@ -226,6 +227,12 @@ impl Conversion {
                 .with_remedy("give that column the source's type"));
             }
             rows = retained(rows, |row| limit.keeps(&values, row))?;
+        }
+        // The target has no such key. If the source still has it, the snapshot fails there.
+        for name in self.hasher.with_few_years.iter().filter(|_| drops) {
+            let Some(at) = self.layout.columns.iter().position(|own| own.name == *name) else { continue };
+            let values = Cells::new(&self.layout.columns[at].ty, &rows.columns()[at])?;
+            rows = retained(rows, |row| !is_in_far_year(&values, row))?;
         }
         Ok(rows)
     }

@@ -9,8 +9,8 @@ use super::Wanted;
 use super::drift::{Drift, Retyped};
 use super::hashing::Hasher;
 use super::types::{
-    alters_keys, grows_exactly, holds, holds_digits, is_json, is_long_number, is_rezoned, is_text,
-    is_untyped, key_limit, wider,
+    alters_keys, grows_exactly, has_few_years, holds, holds_digits, is_json, is_long_number, is_rezoned,
+    is_text, is_untyped, key_limit, wider,
 };
 use crate::definition::{Change, MARK, Policy};
 
@@ -137,6 +137,8 @@ impl<'a> Evolution<'a> {
         let is_verbatim = self.wanted.verbatim.contains(&field.name) && stored.native == field.native;
         steps.hasher.verbatim.extend(is_verbatim.then(|| field.name.clone()));
         steps.hasher.long_numbers.extend(is_long_number(stored).then(|| field.name.clone()));
+        let has_few_years = has_few_years(stored) && self.wanted.key.contains(&field.name);
+        steps.hasher.with_few_years.extend(has_few_years.then(|| field.name.clone()));
         steps
             .layout
             .columns

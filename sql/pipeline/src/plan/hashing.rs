@@ -1,16 +1,23 @@
 //! Hashes by which the rows of a source are found in its target.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{ArrayRef, StringViewArray};
+use flott_connector_base::columns::Cells;
 use flott_connector_base::mirror::{Field, Layout};
 use flott_dataflow::columnar::{ChangeBatch, KeyColumn, key_hashes};
 use flott_schema::Result;
-use flott_types::Column;
 use flott_types::held::Net;
+use flott_types::text::split_timestamp;
+use flott_types::{Column, Type};
 
 use super::types::Limit;
+
+const DAY_SECONDS: i64 = 86_400;
+/// From 1900 to 2299.
+const NEAR_DAYS: RangeInclusive<i64> = -25_567..=120_529;
 
 #[derive(Clone, Debug, Default)]
 pub struct Hasher {
@@ -20,6 +27,8 @@ pub struct Hasher {
     pub verbatim: Vec<String>,
     /// The columns of the key that would round or pad some values. No hash would find those again.
     pub limits: Vec<(Field, Limit)>,
+    /// The columns of the key that refuse far years, also in a delete.
+    pub with_few_years: Vec<String>,
 }
 
 fn without_trailing_zeros(number: &str) -> &str {
@@ -46,6 +55,17 @@ impl Limit {
             }),
         }
     }
+}
+
+pub fn is_in_far_year(values: &Cells, row: usize) -> bool {
+    let day = match values.ty {
+        Type::Date => values.word(row),
+        Type::Timestamp(digits) | Type::TimestampLtz(digits) => {
+            split_timestamp(values.word(row), digits).0.div_euclid(DAY_SECONDS)
+        }
+        _ => return false,
+    };
+    !NEAR_DAYS.contains(&day)
 }
 
 impl Hasher {

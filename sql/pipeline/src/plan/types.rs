@@ -72,6 +72,11 @@ pub fn key_limit(column: &Field) -> Option<Limit> {
     }
 }
 
+/// Whether it is a column of ClickHouse that holds only the years from 1900 to 2299.
+pub fn has_few_years(column: &Field) -> bool {
+    column.native == "Date32" || column.native.starts_with("DateTime64(")
+}
+
 /// Whether a migration of a source's column leaves the text or the bytes of its values as they were.
 pub fn keeps_spelling(old: &Field, new: &Field) -> bool {
     let has_text = |field: &Field| matches!(field.ty, Type::String | Type::Bytes);

@@ -136,15 +136,46 @@ impl Decoder {
         })
     }
 
-    /// The images of one event have the same columns.
-    pub fn check(&self, image: &Image) -> Result<()> {
-        match self.needed.iter().find(|(at, _)| image.lacks(*at)) {
-            None => Ok(()),
-            Some((_, name)) => Err(Error::configuration(format!(
-                "a change of {} was logged without its column '{name}'; every session that writes it needs binlog_row_image = FULL; then {START_ANEW}",
+    /// A column that it reads and the image lacks. The images of one event have the same columns.
+    pub fn lacking(&self, image: &Image) -> Option<&str> {
+        self.needed.iter().find(|(at, _)| image.lacks(*at)).map(|(_, name)| &**name)
+    }
+
+    /// For a change that lacks a column. A pipeline takes its delete, and reads the table again for the rest.
+    #[cold]
+    pub fn push_partial(
+        &self,
+        capture: &Capture<MySql>,
+        column: &str,
+        [old, new]: [Option<&Image>; 2],
+        time_ms: i64,
+        to: &mut Batches,
+    ) -> Result<()> {
+        let table = &capture.tables[self.scan];
+        let cause = format!("was logged without its column '{column}'");
+        if table.follower.is_none() {
+            return Err(Error::configuration(format!(
+                "a change of {} {cause}; every session that writes it needs binlog_row_image = FULL; then {START_ANEW}",
                 self.origin
-            ))),
+            )));
         }
+        let cause = || format!("a change {cause}, by a session that lacks binlog_row_image = FULL");
+        if let Some(old) = old {
+            if !table.is_upsert || self.declared_key.iter().any(|at| old.lacks(*at)) {
+                table.report(|| Event::Unreadable(cause()));
+                return Ok(());
+            }
+            let moves = |new: &Image| {
+                self.declared_key.iter().any(|at| !new.lacks(*at) && new.stored(*at) != old.stored(*at))
+            };
+            if new.is_none_or(moves) {
+                self.add(RowChange::Delete(old), old.size_bytes(), time_ms, to)?;
+            }
+        }
+        if new.is_some() {
+            table.report(|| Event::Doubt(cause()));
+        }
+        Ok(())
     }
 
     pub fn key(&self, shape: &Shape, image: &Image) -> Result<Key> {

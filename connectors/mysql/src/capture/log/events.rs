@@ -268,7 +268,7 @@ impl<'a> Log<'a> {
         let (mut rest, mut count) =
             (Reader(&images), open.rows.get(&table.name).copied().unwrap_or_default());
         let (has_old, has_new) = (event.operation != Operation::Insert, event.operation != Operation::Delete);
-        let mut is_checked = false;
+        let (mut is_whole, mut is_partial) = (false, false);
         while !rest.0.is_empty() {
             if read_change(event, &table.columns, &mut rest, &mut self.images).is_none() {
                 return Ok(None);
@@ -279,15 +279,25 @@ impl<'a> Log<'a> {
             }
             let (old, new) = (has_old.then_some(&self.images[0]), has_new.then_some(&self.images[1]));
             for (decoder, copy) in &table.readers {
-                if !is_checked || event.operation == Operation::PartialUpdate {
-                    old.into_iter().chain(new).try_for_each(|image| decoder.check(image))?;
+                if (!is_whole || event.operation == Operation::PartialUpdate)
+                    && let Some(column) = old.into_iter().chain(new).find_map(|image| decoder.lacking(image))
+                {
+                    decoder.push_partial(
+                        self.outbox.capture,
+                        column,
+                        [old, new],
+                        time_ms,
+                        &mut self.outbox.batches,
+                    )?;
+                    is_partial = true;
+                    continue;
                 }
                 match copy.filter(|at| !self.copies.all[*at].is_done) {
                     Some(at) => self.copies.note(at, self.transactions + 1, decoder, old, new, time_ms)?,
                     None => decoder.push(old, new, time_ms, &mut self.outbox.batches)?,
                 }
             }
-            is_checked = true;
+            is_whole = !is_partial;
             if self.outbox.batches.is_full() || self.copies.is_full() {
                 self.count(&table.name, count);
                 table.readers.iter().for_each(|(decoder, _)| decoder.report_zero_dates());

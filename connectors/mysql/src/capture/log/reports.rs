@@ -1,6 +1,7 @@
 //! Tells a pipeline what a statement may have done to the rows of its tables.
 
 use flott_cdc::Event;
+use flott_connectors::change::untyped::is_copy_of_tool;
 
 use super::super::check::logs_cascades;
 use super::super::schema::{Alteration, Layout, Statement, TableName, same_name};
@@ -25,6 +26,13 @@ impl Log<'_> {
     pub(super) fn report_statement(&self, statement: &Statement, is_lenient: bool) {
         self.outbox.capture.tables[0].report(|| Event::Ddl);
         let replaced = |name: &TableName| self.doubt(name, "another table has taken its name");
+        // It may be the same table, whose deletes under its other name were not read.
+        let renamed = |from: &TableName, to: &TableName| match is_copy_of_tool(&from.table) {
+            true => replaced(to),
+            false => {
+                self.report(to, Event::Unreadable("the table that has its name now had another name".into()))
+            }
+        };
         match statement {
             Statement::Truncate(name) => self.report(name, Event::Emptied("it was truncated".into())),
             Statement::Create { table, if_missing, .. }
@@ -32,14 +40,14 @@ impl Log<'_> {
             {
                 replaced(table)
             }
-            Statement::Rename(pairs) => pairs.iter().for_each(|(_, to)| replaced(to)),
+            Statement::Rename(pairs) => pairs.iter().for_each(|(from, to)| renamed(from, to)),
             Statement::Alter(name, alterations) => {
                 self.report(name, Event::Altered);
                 let layout = self.outbox.progress.layout(name).map(|layout| &**layout);
                 let is_lenient = is_lenient || alterations.contains(&Alteration::IgnoresErrors);
                 for alteration in alterations {
                     match alteration {
-                        Alteration::RenameTable(to) => replaced(to),
+                        Alteration::RenameTable(to) => renamed(name, to),
                         Alteration::Drop(column) => self.report(name, Event::ColumnDropped(column.clone())),
                         Alteration::DropIndex(index) => self.report(name, Event::IndexDropped(index.clone())),
                         // It may be gone by the time that the catalog is read.
