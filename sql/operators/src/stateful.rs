@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::row::with_time_origin;
 use crate::state::{Ttl, runs};
+use crate::window::Assign;
 
 /// The list state that holds a [`Signature`].
 pub const LIST: &str = "query";
@@ -169,6 +170,8 @@ pub struct Runner {
     time_origin: String,
     /// The number of key columns, if the changes of different keys must leave in the order of their causes.
     ordered_keys: Option<usize>,
+    /// The output's watermark stays before the start of those of these windows that are open.
+    windows: Vec<Assign>,
     operator: Option<Box<dyn Stateful>>,
     pause: Pause,
     /// When [`Stateful::begin`] is due, unless a whole cut comes first.
@@ -199,6 +202,7 @@ impl Runner {
             ttl: Ttl::default(),
             time_origin: String::new(),
             ordered_keys: None,
+            windows: Vec::new(),
             operator: None,
             pause: Pause::None,
             begins_ms: None,
@@ -218,6 +222,11 @@ impl Runner {
     /// Between several tasks there is no order to keep.
     pub fn keeping_order(self, keys: Option<usize>) -> Self {
         Runner { ordered_keys: keys.filter(|_| self.ctx.task.parallelism == 1), ..self }
+    }
+
+    /// For an operator that emits rows when their windows close, to a reader that goes by their own times.
+    pub fn trailing(self, windows: Vec<Assign>) -> Self {
+        Runner { windows, ..self }
     }
 
     pub fn inheriting(self, inherited: Option<Inherited>) -> Self {
@@ -323,7 +332,8 @@ impl ColumnarOperator for Runner {
         if let Signal::Watermark(watermark) = &mut signal
             && *watermark < MAX_WATERMARK
         {
-            *watermark = watermark.saturating_sub(self.operator()?.lag_ms());
+            let own = watermark.saturating_sub(self.operator()?.lag_ms());
+            *watermark = self.windows.iter().map(|window| window.before_open(own)).fold(own, i64::min);
         }
         let flow = out.signal(signal)?;
         self.is_forwarding = flow == Flow::Again;

@@ -139,3 +139,43 @@ fn the_windows_of_a_key_leave_in_order_of_time() {
         })
     });
 }
+
+#[test]
+fn no_row_of_a_deduplicated_window_is_late() {
+    let readers = [
+        "SELECT window_end, COUNT(*), SUM(i) FROM TUMBLE(TABLE d, DESCRIPTOR(ts), INTERVAL '2' SECOND) GROUP BY window_start, window_end",
+        "SELECT window_end, COUNT(DISTINCT i) FROM TUMBLE(TABLE d, DESCRIPTOR(ts), INTERVAL '2' SECOND) WHERE k > 0 GROUP BY window_start, window_end",
+        "SELECT k, MIN(i), COUNT(*) FROM (SELECT * FROM d UNION ALL SELECT k, i, ts FROM t WHERE n = 0) GROUP BY k, SESSION(ts, INTERVAL '3' SECOND)",
+        "SELECT COUNT(*), SUM(x) FROM (SELECT ts, x FROM d, UNNEST(ARRAY[i, k]) AS e (x)) GROUP BY TUMBLE(ts, INTERVAL '1' SECOND)",
+        "SELECT d.i, r.i FROM d LEFT JOIN latest FOR SYSTEM_TIME AS OF d.ts r ON d.k = r.k",
+        "SELECT * FROM d MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES A.i AS a, B.i AS b PATTERN (A B) DEFINE B AS B.i >= A.i)",
+    ];
+    let windows = ["TUMBLE(TABLE t, DESCRIPTOR(ts)", "HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '10' SECOND"];
+    let cases = Vec::from_iter(windows.iter().flat_map(|window| readers.map(|reader| (window, reader))));
+    check_all("queries", &cases, |(window, query)| {
+        let tables = format!(
+            "{} CREATE VIEW d AS SELECT k, i, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY ts) AS r
+               FROM {window}, INTERVAL '20' SECOND)) WHERE r = 1;
+             CREATE VIEW latest AS SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS r FROM t) WHERE r = 1;",
+            TABLES.replacen("'scan.parallelism'", "'scan.watermark.emit.strategy' = 'on-event', 'scan.parallelism'", 1)
+        );
+        let wanted = BATCH.table(&tables, query)?;
+        assert!(wanted.len() > 10, "{query}");
+        in_each_way(query, &[&STREAMING, &SINGLE_ROWS], &|way| {
+            same_rows(&wanted, &way.table(&tables, query)?)
+        })
+    });
+}
+
+#[test]
+fn a_window_of_the_last_rows_takes_a_condition() {
+    let tables = format!(
+        "{} CREATE VIEW d AS SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY n ORDER BY ts DESC) AS r FROM t) WHERE r = 1;",
+        TABLES.replace("ts - INTERVAL '1' SECOND", "ts - INTERVAL '1' HOUR")
+    );
+    let query = "SELECT window_end, SUM(i) FROM TUMBLE(TABLE d, DESCRIPTOR(ts), INTERVAL '2' SECOND) WHERE k > 1 AND n > 2
+        GROUP BY window_start, window_end";
+    let wanted = BATCH.table(&tables, query).unwrap();
+    assert!(wanted.len() > 2);
+    same_rows(&wanted, &SINGLE_ROWS.table(&tables, query).unwrap()).unwrap();
+}

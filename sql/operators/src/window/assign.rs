@@ -9,7 +9,7 @@ use flott_schema::Result;
 use serde::{Deserialize, Serialize};
 
 use super::grid::Grid;
-use super::shift::Shift;
+use super::shift::{Shift, TIME_MAX_MS};
 use crate::row::{BATCH_ROWS, times};
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -30,6 +30,15 @@ impl Assign {
             .zip(self.grid.ends_after(&times))
             .map(|(time, first)| (first, last_of(time, first)))
             .collect())
+    }
+
+    /// The last instant before all rows of the windows that a watermark leaves open.
+    pub(crate) fn before_open(&self, watermark: i64) -> i64 {
+        if watermark.unsigned_abs() > TIME_MAX_MS {
+            return watermark;
+        }
+        let wall = self.shift.wall_clock();
+        wall.opening(self.grid.start_of(self.grid.end_after(wall.watermark(watermark) + 1))) - 1
     }
 
     fn is_tumbling(&self) -> bool {
@@ -62,5 +71,42 @@ impl ColumnarOperator for Assign {
             }
         }
         if rows.is_empty() { Ok(()) } else { emit(&mut rows, &mut bounds) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flott_types::ZoneId;
+    use flott_types::text::parse_timestamp;
+
+    use super::*;
+
+    const MINUTE_MS: i64 = 60_000;
+
+    #[test]
+    fn the_watermark_stays_just_before_the_first_row_of_an_open_window() {
+        let shift = Shift::new("Europe/Berlin".parse::<ZoneId>().unwrap());
+        let grids = [(20, 20, false), (90, 30, false), (180, 60, true)].map(|(size, step, cumulates)| Grid {
+            size: size * MINUTE_MS,
+            step: step * MINUTE_MS,
+            offset: 0,
+            cumulates,
+        });
+        for (day, grid) in
+            ["2025-03-30", "2025-10-26"].into_iter().flat_map(|day| grids.map(|grid| (day, grid)))
+        {
+            let (midnight, wall) =
+                (parse_timestamp(&format!("{day} 00:00:00"), 3).unwrap(), shift.wall_clock());
+            let minutes = |first: i64, last: i64| (first..last).map(|minute| midnight + minute * MINUTE_MS);
+            for watermark in minutes(-60, 240).flat_map(|instant| [instant - 1, instant]) {
+                let is_open = |row: &i64| wall.closing(grid.last_end(wall.time(*row)) - 1) > watermark;
+                let first = minutes(-400, 400).find(is_open).unwrap();
+                assert_eq!(
+                    Assign { grid, time: 0, shift }.before_open(watermark),
+                    first - 1,
+                    "{grid:?} {watermark}"
+                );
+            }
+        }
     }
 }

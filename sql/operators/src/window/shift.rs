@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// No zone changes its offset twice within twice this time.
 const REACH_MS: i64 = 2 * DAY_MS;
 /// Times beyond, such as the first and the last watermark, are not shifted.
-const TIME_MAX_MS: u64 = 1 << 52;
+pub(super) const TIME_MAX_MS: u64 = 1 << 52;
 
 /// How instants become the times of windows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,6 +161,12 @@ impl WallClock {
     pub fn closing(&self, time: i64) -> i64 {
         let Span { change, before, after, .. } = self.span(time);
         if time - after >= change { time - after } else { (time - before).min(change - 1) }
+    }
+
+    /// The first instant that has a window time, or a later one.
+    pub fn opening(&self, time: i64) -> i64 {
+        let Span { change, before, after, .. } = self.span(time);
+        if time - before < change { time - before } else { (time - after).max(change) }
     }
 
     /// The values of the three window columns. The last is an instant, and is never before the window closes.

@@ -56,7 +56,7 @@ impl Rel {
                 limit = conditions.iter().filter_map(bound).chain(limit).min();
                 let is_equality = |one: &Expr| matches!(one.as_call(), Some(("=", _)));
                 let (_, kept) = split(&|one| bound(one).is_some_and(|bound| bound <= 1 || !is_equality(one)));
-                (self.inputs.remove(0).rank(partition, order, limit), kept)
+                (self.inputs.remove(0).rank(partition, order, limit).with_times_of(&fields), kept)
             }
             Op::Over(over) if over.is_row_number() && conditions.iter().any(|one| bound(one).is_some()) => {
                 let rank = self.inputs.remove(0).rank(over.partition, over.order, None).at(span);

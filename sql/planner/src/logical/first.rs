@@ -64,7 +64,7 @@ impl Rel {
         own.or_else(|| self.as_inserts().filter(has_time)).or_else(|| self.with_updated_time(column))
     }
 
-    /// A deduplication emits each row as it comes. Its retraction may be late.
+    /// A deduplication emits each row as it comes, or holds the watermark back for its window. A retraction may be late.
     fn with_updated_time(&self, column: usize) -> Option<Rel> {
         let below = match &self.op {
             Op::Calc { project, .. } => project[column].as_column()?,
@@ -87,6 +87,16 @@ impl Rel {
         }
         rel.fields[column].role = Role::RowTime;
         Some(rel)
+    }
+
+    /// For a rank that was derived again. It keeps the event times that [`Self::with_event_time`] gave it in `former`.
+    pub(super) fn with_times_of(mut self, former: &[Field]) -> Rel {
+        for ((own, former), input) in self.fields.iter_mut().zip(former).zip(&self.inputs[0].fields) {
+            if former.role == Role::RowTime && input.role.is_row_time() {
+                own.role = Role::RowTime;
+            }
+        }
+        self
     }
 
     /// Whether a column was an event time before an operator held its rows back.

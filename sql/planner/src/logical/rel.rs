@@ -204,7 +204,9 @@ impl Rel {
             Op::Temporal(join) => Rel::temporal_join([next(), next()], join),
             Op::Unnest(unnest) => next().unnest(unnest),
             Op::Apply(apply) => next().apply(next(), apply),
-            Op::Rank { partition, order, limit } => next().rank(partition, order, limit),
+            Op::Rank { partition, order, limit } => {
+                next().rank(partition, order, limit).with_times_of(&self.fields)
+            }
             Op::Recode(recode) => next().recode(recode),
             Op::Sort(order) => next().sort(order),
             Op::Reuse { id, is_copy } => next().reuse(id, is_copy),

@@ -58,6 +58,7 @@ impl Plan {
             (Senders::default(), self.letter_scan(), self.is_of_streams());
         let (shortest_ttl_ms, ordered_keys) = (self.shortest_ttl_ms(), self.ordered_keys());
         let (consolidations, deferrals, mut watched) = (self.consolidations(), self.deferrals(), Vec::new());
+        let mut open_windows = self.open_windows();
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
@@ -148,12 +149,14 @@ impl Plan {
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";
                     let ordered_keys = ordered_keys[at].then_some(*keys);
+                    let windows = open_windows.remove(&at).unwrap_or_default();
                     let rows = senders.noting(env, has == BadPairs::Letters, || {
                         keyed[0].transform_with(&others, &name, move |ctx| {
                             let runner = Runner::new(ctx, make(ctx)?, signature.clone()).beginning(begins);
                             Ok(runner
                                 .expiring(ttl)
                                 .keeping_order(ordered_keys)
+                                .trailing(windows.clone())
                                 .timed_by(time_origin.clone())
                                 .inheriting(inherited.clone()))
                         })

@@ -34,6 +34,7 @@ mod multi_join;
 mod node;
 mod null_tests;
 mod null_times;
+mod open_windows;
 mod operator;
 mod over;
 mod own_input;

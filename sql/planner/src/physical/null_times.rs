@@ -18,7 +18,7 @@ use super::operator::Operator;
 use super::plan::Plan;
 
 /// The column of an input from which a step takes the event time.
-fn time_column(step: &Step, input: usize) -> Option<usize> {
+pub(super) fn time_column(step: &Step, input: usize) -> Option<usize> {
     let of_emit = |emit: Emit| if let Emit::AtWatermark { column, .. } = emit { Some(column) } else { None };
     match step {
         Step::Assign(assign) => Some(assign.time),
