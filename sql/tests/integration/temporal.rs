@@ -1,7 +1,9 @@
 //! Temporal joins, lookups, `UNNEST` and `LATERAL` where Flink has no answer, and their plans. The answers are worked out
 //! by hand.
 
-use crate::harness::{BATCH, SINGLE_ROWS, STREAMING, check_all, in_each_way, same_rows};
+use std::process::Command;
+
+use crate::harness::{BATCH, SINGLE_ROWS, STREAMING, Way, check_all, in_each_way, same_rows};
 
 const TABLES: &str = "
     CREATE TABLE t (
@@ -153,4 +155,29 @@ fn refusals_say_what_is_missing() {
             other => Err(format!("{from}: {other:?}")),
         }
     });
+}
+
+#[test]
+fn the_rows_of_one_task_keep_their_order_in_batch_mode() {
+    let tables = "CREATE TABLE t (i BIGINT, k AS MOD(i, 5), ts AS TO_TIMESTAMP_LTZ(i, 3), WATERMARK FOR ts AS ts)
+        WITH ('connector' = 'datagen', 'rows-per-second' = '5000', 'scan.parallelism' = '1',
+          'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '2000');
+        CREATE VIEW latest AS SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM t) WHERE n = 1;
+        CREATE TABLE o (k BIGINT PRIMARY KEY NOT ENFORCED, i BIGINT) WITH ('connector' = 'print');";
+    // The view drops a version that a later one has overtaken.
+    let query =
+        "SELECT COUNT(*) FROM t JOIN latest FOR SYSTEM_TIME AS OF t.ts r ON t.k = r.k WHERE t.i - r.i = 0";
+    let way = Way { tasks: 4, batch_rows: 7, ..BATCH };
+    assert_eq!(way.table(tables, query).unwrap()[1..], ["2000"]);
+    let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
+        .args(["-e", &format!("{} {tables} INSERT INTO o SELECT k, i FROM t", way.settings())])
+        .env_remove(flott::client::COORDINATOR_VARIABLE)
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    let (mut tasks, values): (Vec<_>, Vec<_>) =
+        text.lines().filter_map(|line| line.split_once("+I[3, ")).unzip();
+    tasks.dedup();
+    assert_eq!(tasks.len(), 1);
+    assert_eq!(values, Vec::from_iter((3..2000).step_by(5).map(|i| format!("{i}]"))));
 }

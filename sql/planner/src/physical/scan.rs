@@ -185,7 +185,7 @@ impl Plan {
                 } => false,
                 step => matches!(step, Step::Stateful { .. }),
             };
-            let keeps = !self.settings.is_batch && (depends || orders[at]);
+            let keeps = depends || orders[at] && !matches!(node.step, Step::Batch(_) | Step::HashJoin(_));
             inputs.iter().for_each(|input| orders[*input] |= keeps);
         }
         orders
