@@ -199,6 +199,8 @@ impl Revision {
     pub(crate) const SKIPS_EQUAL_ROWS: Revision = Revision(28);
     /// The windows of a key leave an aggregate, a top-N or a join in order of time.
     pub(crate) const ORDERS_WINDOWS: Revision = Revision(29);
+    /// Overlapping windows are sliced also below a key or a condition that reads their bounds.
+    pub(crate) const SLICES_BELOW_BOUNDS: Revision = Revision(30);
 
     fn unnumbered() -> Self {
         Revision(0)
@@ -208,7 +210,7 @@ impl Revision {
 impl Default for Revision {
     /// The latest.
     fn default() -> Self {
-        Revision::ORDERS_WINDOWS
+        Revision::SLICES_BELOW_BOUNDS
     }
 }
 
@@ -344,6 +346,10 @@ impl PlannerSettings {
 
     pub(crate) fn limits_ranks(&self) -> bool {
         !self.has_former_ranks && self.has(Feature::Optimizer)
+    }
+
+    pub(crate) fn slices_below_bounds(&self) -> bool {
+        self.revision >= Revision::SLICES_BELOW_BOUNDS && self.guards_changes() && !self.without_rules
     }
 
     pub(crate) fn slices_all_windows(&self) -> bool {

@@ -21,6 +21,42 @@ fn distinct_sums_and_averages_of_exact_numbers_are_sliced() {
     assert!(!plan(&STREAMING, &query("SUM(DISTINCT d)", "HOP")).unwrap().contains("WindowAggregate("));
 }
 
+#[test]
+fn keys_and_conditions_on_the_bounds_are_computed_after_the_slices() {
+    let late = "window_start >= TIMESTAMP '2024-01-01 00:00:04'";
+    let queries = [
+        "SELECT s, DATE_FORMAT(window_end, 'ss'), SUM(x) FROM @ GROUP BY DATE_FORMAT(window_end, 'ss'), s, window_start, window_end".into(),
+        "SELECT SECOND(window_time) / 2, COUNT(DISTINCT x) FROM @ GROUP BY window_start, window_end, window_time, SECOND(window_time) / 2".into(),
+        format!("SELECT s, window_end, SUM(m), COUNT(*) FROM @ WHERE k > 1 AND {late} GROUP BY s, window_start, window_end"),
+        format!(
+            "SELECT e, s, GROUPING(s), MAX(x) FROM (SELECT *, SECOND(window_end) AS e FROM @ WHERE {late}) WHERE e <> 9
+             GROUP BY window_start, window_end, e, ROLLUP(s) HAVING COUNT(*) > 1"
+        ),
+        // The condition guards the key.
+        "SELECT 99 / (SECOND(window_end) - 5), COUNT(*) FROM @ WHERE SECOND(window_end) <> 5
+         GROUP BY window_start, window_end, 99 / (SECOND(window_end) - 5)".into(),
+    ];
+    let over = |window: &str, query: &str| {
+        query.replace(
+            '@',
+            &format!("{window}(TABLE t, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '4' SECOND)"),
+        )
+    };
+    let queries =
+        ["HOP", "CUMULATE"].map(|window| queries.each_ref().map(|query| over(window, query))).concat();
+    check(&queries, "WindowAggregate(", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    for query in [
+        // A row or a sum of a window that is refused could fail.
+        format!("SELECT MAX(9 / x) FROM @ WHERE {late} GROUP BY window_start, window_end"),
+        format!("SELECT SUM(x) FROM @ WHERE {late} GROUP BY window_start, window_end"),
+        "SELECT COUNT(*) FROM @ WHERE ts > window_start GROUP BY window_start, window_end".into(),
+        "SELECT COUNT(*) FROM @ GROUP BY SECOND(window_end) / 2, window_end".into(),
+        "SELECT COUNT(*) FROM @ GROUP BY window_start, window_end, ROLLUP(SECOND(window_end))".into(),
+    ] {
+        assert!(!plan(&STREAMING, &over("HOP", &query)).unwrap().contains("WindowAggregate("), "{query}");
+    }
+}
+
 /// Eight slices of the first key have enough values to be searched where they are. The second key has gaps.
 #[test]
 fn percentiles_of_a_long_window_are_those_of_its_rows() {

@@ -3,14 +3,22 @@
 use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
+use flott_table::aggregate::Function;
+use flott_types::Type;
 
 use crate::bind::binder::Binder;
 use crate::bind::scope::Grouping;
-use crate::exprs::{ExprExt, columns, intern};
+use crate::exprs::{ExprExt, columns, intern, is_safe};
 use crate::logical::{Aggregate, Op, Rel, Window, Windowing};
 
+/// Whether it may be computed for windows that a condition refuses.
+fn is_harmless(call: &Aggregate) -> bool {
+    let may_overflow = call.function == Function::Sum && call.ty.is_integer() && call.ty != Type::BigInt;
+    !may_overflow && call.exprs().all(is_safe)
+}
+
 impl Grouping {
-    /// Inlines the projections above a window, and makes the copies for grouping sets below it.
+    /// Inlines the projections above a window. What reads only the window's columns is computed after the aggregate.
     pub(super) fn over_slices(
         &self,
         mut rel: &Rel,
@@ -18,18 +26,64 @@ impl Grouping {
         binder: &mut Binder,
         span: Span,
     ) -> Result<Option<Rel>> {
-        let mut keys = self.keys.clone();
-        while let Op::Calc { filter, project } = &rel.op
-            && filter.is_empty()
-        {
-            for expr in keys.iter_mut().chain(calls.iter_mut().flat_map(Aggregate::exprs_mut)) {
+        let (mut keys, mut conditions) = (self.keys.clone(), Vec::new());
+        while let Op::Calc { filter, project } = &rel.op {
+            let arguments = calls.iter_mut().flat_map(Aggregate::exprs_mut);
+            for expr in keys.iter_mut().chain(&mut conditions).chain(arguments) {
                 if columns([&*expr]).last() >= Some(&project.len()) || !expr.can_inline(project) {
                     return Ok(None);
                 }
                 *expr = expr.inline(project);
             }
+            conditions.splice(..0, filter.iter().cloned());
             rel = &rel.inputs[0];
         }
+        if conditions.is_empty() && rel.grouped_window(&keys, &calls).is_some() {
+            return self.on_window(rel, keys, calls, binder, span);
+        } else if !matches!(rel.op, Op::Window(_)) || !binder.planner.settings.slices_below_bounds() {
+            return Ok(None);
+        }
+        let start = rel.width() - 3;
+        let place =
+            |column: usize| keys.iter().position(|key| column >= start && key.as_column() == Some(column));
+        let after = |expr: &Expr| {
+            let read = columns([expr]);
+            (expr.is_deterministic() && !read.is_empty() && read.iter().all(|at| place(*at).is_some()))
+                .then(|| expr.remap(|at| place(at).unwrap_or_default()))
+        };
+        let computed =
+            Vec::from_iter(keys.iter().map(|key| after(key).filter(|_| key.as_column().is_none())));
+        // A repeated bound keeps the place of such a key.
+        let own = keys
+            .iter()
+            .zip(&computed)
+            .map(|(key, later)| later.as_ref().map_or(key.clone(), |_| rel.column(start)));
+        let own = Vec::from_iter(own);
+        let Some(later) = conditions.iter().map(after).collect::<Option<Vec<_>>>() else { return Ok(None) };
+        let is_sliced = place(start).is_some()
+            && rel.fused_window(&own, &calls).or(rel.counted_window(&own, &calls, true)).is_some();
+        if !is_sliced || !(later.is_empty() || own.iter().all(is_safe) && calls.iter().all(is_harmless)) {
+            return Ok(None);
+        }
+        Ok(self.on_window(rel, own, calls, binder, span)?.map(|grouped| {
+            let mut project = grouped.columns();
+            project
+                .iter_mut()
+                .zip(computed)
+                .for_each(|(column, key)| *column = key.unwrap_or(column.clone()));
+            grouped.at(span).filter_here(later).project(project)
+        }))
+    }
+
+    /// Makes the copies for grouping sets below the window.
+    fn on_window(
+        &self,
+        rel: &Rel,
+        mut keys: Vec<Expr>,
+        mut calls: Vec<Aggregate>,
+        binder: &mut Binder,
+        span: Span,
+    ) -> Result<Option<Rel>> {
         let Some(window) = rel.grouped_window(&keys, &calls) else { return Ok(None) };
         let is_by_clock = window.is_processing_time && matches!(window.windowing, Windowing::Aligned(_));
         if !binder.planner.settings.slices_all_windows() || !(window.overlaps() || is_by_clock) {
