@@ -199,7 +199,7 @@ impl Revision {
     pub(crate) const SKIPS_EQUAL_ROWS: Revision = Revision(28);
     /// The windows of a key leave an aggregate, a top-N or a join in order of time.
     pub(crate) const ORDERS_WINDOWS: Revision = Revision(29);
-    /// Overlapping windows are sliced also below a key or a condition that reads their bounds.
+    /// A key or a condition that reads only the bounds of a window is computed after its aggregate.
     pub(crate) const SLICES_BELOW_BOUNDS: Revision = Revision(30);
 
     fn unnumbered() -> Self {
@@ -349,7 +349,10 @@ impl PlannerSettings {
     }
 
     pub(crate) fn slices_below_bounds(&self) -> bool {
-        self.revision >= Revision::SLICES_BELOW_BOUNDS && self.guards_changes() && !self.without_rules
+        self.revision >= Revision::SLICES_BELOW_BOUNDS
+            && self.guards_changes()
+            && self.slices_all_windows()
+            && !self.without_rules
     }
 
     pub(crate) fn slices_all_windows(&self) -> bool {

@@ -45,6 +45,19 @@ fn keys_and_conditions_on_the_bounds_are_computed_after_the_slices() {
     let queries =
         ["HOP", "CUMULATE"].map(|window| queries.each_ref().map(|query| over(window, query))).concat();
     check(&queries, "WindowAggregate(", &[&BATCH, &STREAMING, &FOUR_TASKS]);
+    let keyed = |window: &str, calls: &str| {
+        format!(
+            "SELECT k, DATE_FORMAT(window_end, 'ss'), {calls} FROM {window}, DESCRIPTOR(ts), INTERVAL '1' SECOND)
+             GROUP BY DATE_FORMAT(window_end, 'ss'), k, window_start, window_end"
+        )
+    };
+    let others = ["TUMBLE(TABLE t", "SESSION(TABLE t PARTITION BY k"];
+    check(&others.map(|window| keyed(window, "SUM(x)")), "WindowAggregate(", &[&BATCH, &FOUR_TASKS]);
+    check(
+        &others.map(|window| keyed(window, "COUNT(DISTINCT x)")),
+        "Aggregate(key=[window_start",
+        &[&BATCH, &FOUR_TASKS],
+    );
     for query in [
         // A row or a sum of a window that is refused could fail.
         format!("SELECT MAX(9 / x) FROM @ WHERE {late} GROUP BY window_start, window_end"),

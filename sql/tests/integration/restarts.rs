@@ -29,7 +29,7 @@ const HASHMAP: Way =
     Way { name: "hashmap, 2 to 1 task", tasks: 1, more: "SET 'state.backend.type' = 'hashmap';", ..ROCKSDB };
 
 /// Each gives two integers and a string.
-const QUERIES: [&str; 30] = [
+const QUERIES: [&str; 31] = [
     "SELECT k, SUM(n) + AVG(n), MAX(s) FROM t GROUP BY k",
     "SELECT COUNT(DISTINCT k), COUNT(DISTINCT n) FILTER (WHERE k < 20), s FROM t GROUP BY s",
     "SELECT MOD(total, 7), MIN(total), MAX(s) FROM totals GROUP BY MOD(total, 7)",
@@ -79,6 +79,10 @@ const QUERIES: [&str; 30] = [
     "SELECT a.k, COUNT(DISTINCT b.k) + MAX(c.id), 'funnel' FROM t a
      LEFT JOIN t b ON a.k = b.k AND b.n < a.n - 700 LEFT JOIN t c ON b.k = c.k AND c.id < b.id GROUP BY a.k",
     "SELECT a.id, b.n, b.s FROM t a, LATERAL (SELECT n, s FROM t WHERE k = a.k AND ts < a.ts ORDER BY ts DESC LIMIT 3) b",
+    "SELECT COUNT(*), SUM(id), DATE_FORMAT(window_end, 'mm:ss') FROM HOP((SELECT id, ts FROM (
+       SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY ts) AS rn
+       FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '90' SECOND)) WHERE rn = 1), DESCRIPTOR(ts), INTERVAL '5' SECOND, INTERVAL '10' SECOND)
+     GROUP BY window_start, window_end, DATE_FORMAT(window_end, 'mm:ss')",
 ];
 
 /// A query, and replacements in it after which its state would mean something else.

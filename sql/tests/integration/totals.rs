@@ -50,6 +50,11 @@ fn totals_are_those_of_all_pairs() {
              FROM t a LEFT JOIN t b {NEAR} GROUP BY a.id"
         ),
         format!("SELECT b.id, b.ts < a.ts - INTERVAL '3' SECOND, SUM(a.x) FROM t a JOIN t b {NEAR} GROUP BY b.id, b.ts < a.ts - INTERVAL '3' SECOND"),
+        format!("SELECT a.k, {all} FROM t a JOIN t b {NEAR} GROUP BY HOP(a.ts, INTERVAL '2' SECOND, INTERVAL '6' SECOND), a.k"),
+        format!(
+            "SELECT window_end, COUNT(*), SUM(x) FROM CUMULATE((SELECT a.ts, b.x FROM t a JOIN t b {NEAR}), DESCRIPTOR(ts),
+               INTERVAL '2' SECOND, INTERVAL '8' SECOND) GROUP BY window_start, window_end"
+        ),
         // These need their pairs.
         format!("SELECT a.id, COUNT(DISTINCT b.x), COUNT(*) FROM t a JOIN t b {NEAR} GROUP BY a.id"),
         format!("SELECT a.id, COUNT(*), SUM(b.x - a.x) FROM t a JOIN t b {NEAR} GROUP BY a.id"),

@@ -60,12 +60,19 @@ impl Grouping {
             .map(|(key, later)| later.as_ref().map_or(key.clone(), |_| rel.column(start)));
         let own = Vec::from_iter(own);
         let Some(later) = conditions.iter().map(after).collect::<Option<Vec<_>>>() else { return Ok(None) };
-        let is_sliced = place(start).is_some()
-            && rel.fused_window(&own, &calls).or(rel.counted_window(&own, &calls, true)).is_some();
-        if !is_sliced || !(later.is_empty() || own.iter().all(is_safe) && calls.iter().all(is_harmless)) {
+        let is_sliced = rel.fused_window(&own, &calls).or(rel.counted_window(&own, &calls, true)).is_some();
+        let may_filter = is_sliced && own.iter().all(is_safe) && calls.iter().all(is_harmless);
+        if place(start).is_none()
+            || rel.grouped_window(&own, &calls).is_none()
+            || !(later.is_empty() || may_filter)
+        {
             return Ok(None);
         }
-        Ok(self.on_window(rel, own, calls, binder, span)?.map(|grouped| {
+        let grouped = match later.is_empty() && self.sets.len() == 1 {
+            true => Some(rel.clone().group(own, calls)),
+            false => self.on_window(rel, own, calls, binder, span)?,
+        };
+        Ok(grouped.map(|grouped| {
             let mut project = grouped.columns();
             project
                 .iter_mut()
