@@ -235,18 +235,17 @@ impl Table {
         self.position_by_name(at, names.clone()).or_else(|| self.former_position(at, names))
     }
 
-    /// Of a column of a pipeline's key that had another name. If several had, each must have kept its place.
+    /// Of the one column of a pipeline's key that had another name.
     fn former_position<'a>(&self, at: usize, names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
-        let former = &self.follower.as_ref().filter(|_| self.primary_key.contains(&at))?.former_key_names;
+        let former = &self.follower.as_ref()?.former_key_names;
         let lacking =
             self.primary_key.iter().filter(|own| self.position_by_name(**own, names.clone()).is_none());
-        let is_alone = lacking.count() == 1;
+        lacking.eq([&at]).then_some(())?;
         // Another column may have taken the name.
         let is_former = |name: &str| {
             former.iter().any(|own| own == name) && self.columns.iter().all(|own| own.name != name)
         };
-        let mut found =
-            names.enumerate().filter(|(place, name)| is_former(name) && (is_alone || *place == at));
+        let mut found = names.enumerate().filter(|(_, name)| is_former(name));
         Some(found.next().filter(|_| found.next().is_none())?.0)
     }
 

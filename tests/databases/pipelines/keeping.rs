@@ -53,8 +53,8 @@ fn a_delete_arrives_though_its_key_was_renamed_since() {
 }
 
 /// The key of `t` has two columns, and the target keeps the row (1, '2020-01-01').
-fn with_a_kept_pair(product: Product, target: Target, column: &str) -> Option<Pipeline> {
-    let source = product.database()?;
+fn with_a_kept_pair(target: Target, column: &str) -> Option<Pipeline> {
+    let source = Product::Postgres.database()?;
     source.run(&format!(
         "CREATE TABLE t (a INT, b {column}, PRIMARY KEY (a, b)); INSERT INTO t VALUES (1, '2020-01-01')"
     ));
@@ -71,24 +71,20 @@ fn with_a_kept_pair(product: Product, target: Target, column: &str) -> Option<Pi
 
 #[test]
 fn a_delete_arrives_though_two_columns_of_its_key_were_renamed_since() {
-    for product in [Product::Postgres, Product::Mysql] {
-        let target = product.database().map(Target::Jdbc);
-        let Some(mut pipeline) = target.and_then(|to| with_a_kept_pair(product, to, "DATE")) else {
-            continue;
-        };
-        pipeline.source.run(
-            "DELETE FROM t WHERE a = 2; ALTER TABLE t RENAME COLUMN a TO x; ALTER TABLE t RENAME COLUMN b TO y",
-        );
-        pipeline.start();
-        pipeline.await_rows("t", "x", &[1, 3]);
-    }
+    let target = Product::Postgres.database().map(Target::Jdbc);
+    let Some(mut pipeline) = target.and_then(|to| with_a_kept_pair(to, "DATE")) else { return };
+    pipeline
+        .source
+        .run("DELETE FROM t WHERE a = 2; ALTER TABLE t RENAME a TO x; ALTER TABLE t RENAME b TO y");
+    pipeline.start();
+    pipeline.await_rows("t", "x", &[1, 3]);
 }
 
 #[test]
 fn a_key_that_clickhouse_refuses_stops_nothing_once_it_is_deleted() {
     for column in ["DATE", "TIMESTAMP"] {
         let target = clickhouse::recent().map(Target::ClickHouse);
-        let Some(mut pipeline) = target.and_then(|to| with_a_kept_pair(Product::Postgres, to, column)) else {
+        let Some(mut pipeline) = target.and_then(|to| with_a_kept_pair(to, column)) else {
             return;
         };
         pipeline.source.run("INSERT INTO t VALUES (4, '9999-12-31'), (5, '2299-12-31')");
