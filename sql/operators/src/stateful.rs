@@ -170,6 +170,8 @@ pub struct Runner {
     time_origin: String,
     /// The number of key columns, if the changes of different keys must leave in the order of their causes.
     ordered_keys: Option<usize>,
+    /// It is subtracted from each watermark.
+    delay_ms: i64,
     /// The output's watermark stays before the start of those of these windows that are open.
     windows: Vec<Assign>,
     operator: Option<Box<dyn Stateful>>,
@@ -202,6 +204,7 @@ impl Runner {
             ttl: Ttl::default(),
             time_origin: String::new(),
             ordered_keys: None,
+            delay_ms: 0,
             windows: Vec::new(),
             operator: None,
             pause: Pause::None,
@@ -222,6 +225,11 @@ impl Runner {
     /// Between several tasks there is no order to keep.
     pub fn keeping_order(self, keys: Option<usize>) -> Self {
         Runner { ordered_keys: keys.filter(|_| self.ctx.task.parallelism == 1), ..self }
+    }
+
+    /// For an operator that must not fire before the watermark is so much past its time.
+    pub fn delayed(self, delay_ms: i64) -> Self {
+        Runner { delay_ms, ..self }
     }
 
     /// For an operator that emits rows when their windows close, to a reader that goes by their own times.
@@ -318,6 +326,11 @@ impl ColumnarOperator for Runner {
         // While this task is idle, others may advance the watermark past the rows that it holds.
         if matches!(signal, Signal::Idle(_)) && self.release(out)? == Flow::Again {
             return Ok(Flow::Again);
+        }
+        if let Signal::Watermark(watermark) = &mut signal
+            && *watermark < MAX_WATERMARK
+        {
+            *watermark = watermark.saturating_sub(self.delay_ms);
         }
         let due = match signal {
             Signal::Watermark(watermark) => Some(watermark),

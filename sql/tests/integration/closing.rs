@@ -157,7 +157,7 @@ fn no_row_of_a_deduplicated_window_is_late() {
             "{} CREATE VIEW d AS SELECT k, i, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY ts) AS r
                FROM {window}, INTERVAL '20' SECOND)) WHERE r = 1;
              CREATE VIEW latest AS SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS r FROM t) WHERE r = 1;",
-            TABLES.replacen("'scan.parallelism'", "'scan.watermark.emit.strategy' = 'on-event', 'scan.parallelism'", 1)
+            on_each_event()
         );
         let wanted = BATCH.table(&tables, query)?;
         assert!(wanted.len() > 10, "{query}");
@@ -178,4 +178,63 @@ fn a_window_of_the_last_rows_takes_a_condition() {
     let wanted = BATCH.table(&tables, query).unwrap();
     assert!(wanted.len() > 2);
     same_rows(&wanted, &SINGLE_ROWS.table(&tables, query).unwrap()).unwrap();
+}
+
+fn on_each_event() -> String {
+    TABLES.replacen(
+        "'scan.parallelism'",
+        "'scan.watermark.emit.strategy' = 'on-event', 'scan.parallelism'",
+        1,
+    )
+}
+
+/// The first result fails the job, unless the hundredth minute of the input does so before.
+#[test]
+fn the_bounds_of_a_deduplicated_window_hold_no_watermark() {
+    let tables = on_each_event().replacen("'2000'", "'500'", 1).replacen("'300'", "'20000'", 1);
+    let steps = "CUMULATE((SELECT * FROM t WHERE 1 / (i - 12000) < 9), DESCRIPTOR(ts), INTERVAL '1' MINUTE, INTERVAL '3' HOUR)";
+    let counts = format!(
+        "(SELECT window_start, window_end, k, COUNT(*) AS i FROM {steps} WHERE ts > window_start GROUP BY window_start, window_end, k)"
+    );
+    for rows in [steps, &counts] {
+        let query = format!(
+            "SELECT CAST('first' || CAST(SUM(i) AS STRING) AS INT) FROM (
+               SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end ORDER BY i) AS r FROM {rows})
+             WHERE r = 1 GROUP BY window_start, window_end"
+        );
+        let error = STREAMING.table(&tables, &query).unwrap_err();
+        assert!(error.contains("first") && !error.contains("12000"), "{error}");
+    }
+}
+
+#[test]
+fn a_row_at_the_end_of_a_session_joins_it() {
+    // The rows of a key are a gap apart. Another key's row has the same time, and comes first.
+    let tables =
+        on_each_event().replacen("i * 500", "i / 5 * 500", 1).replacen("'1' SECOND", "'0.001' SECOND", 1);
+    for calls in ["COUNT(*)", "COUNT(DISTINCT i)"] {
+        let query = format!(
+            "SELECT {calls} FROM t WHERE i < 300 AND k > 0 GROUP BY k, SESSION(ts, INTERVAL '0.5' SECOND)"
+        );
+        assert_eq!(SINGLE_ROWS.table(&tables, &query).unwrap()[1..], ["60"; 4]);
+    }
+}
+
+#[test]
+fn a_view_keeps_the_versions_that_an_operator_has_reordered() {
+    let versions = [
+        "SELECT a.k, a.i, a.ts FROM t a LEFT JOIN (SELECT * FROM t WHERE n < 9) b ON a.i = b.i AND b.ts BETWEEN a.ts AND a.ts + INTERVAL '9' SECOND",
+        "SELECT k, i, ts FROM t MATCH_RECOGNIZE (PARTITION BY n ORDER BY ts MEASURES A.k AS k, A.i AS i, MATCH_ROWTIME() AS ts PATTERN (A) DEFINE A AS i > 0)",
+        "SELECT k, i, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY i ORDER BY ts) AS r FROM t) WHERE r = 1",
+    ];
+    check_all("versions", &versions, |rows| {
+        let tables = format!(
+            "{} CREATE VIEW latest AS SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS r FROM ({rows})) WHERE r = 1;",
+            on_each_event()
+        );
+        let query = "SELECT COUNT(*) FROM t JOIN latest FOR SYSTEM_TIME AS OF t.ts v ON t.k = v.k WHERE t.i - v.i = 0";
+        in_each_way(rows, &[&BATCH, &STREAMING, &SINGLE_ROWS], &|way| {
+            same_rows(&["300".into()], &way.table(&tables, query)?[1..])
+        })
+    });
 }

@@ -62,6 +62,7 @@ fn keys_and_conditions_on_the_bounds_are_computed_after_the_slices() {
         // A row or a sum of a window that is refused could fail.
         format!("SELECT MAX(9 / x) FROM @ WHERE {late} GROUP BY window_start, window_end"),
         format!("SELECT SUM(x) FROM @ WHERE {late} GROUP BY window_start, window_end"),
+        format!("SELECT SINGLE_VALUE(x) FROM @ WHERE {late} GROUP BY window_start, window_end"),
         "SELECT COUNT(*) FROM @ WHERE ts > window_start GROUP BY window_start, window_end".into(),
         "SELECT COUNT(*) FROM @ GROUP BY SECOND(window_end) / 2, window_end".into(),
         "SELECT COUNT(*) FROM @ GROUP BY window_start, window_end, ROLLUP(SECOND(window_end))".into(),

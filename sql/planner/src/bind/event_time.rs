@@ -15,8 +15,9 @@ pub fn with_event_time(rel: Rel, time: &Expr, span: Span) -> Result<Rel> {
     rel.with_event_time(column).ok_or_else(|| {
         error(
             span,
-            "the window's column is no longer a time attribute after a join without time bounds, a subquery, an aggregate \
-             or a Top-N other than the first or last row by time; apply the window first, or SET 'execution.runtime-mode' = 'batch'",
+            "the window's column is no longer a time attribute after a join without time bounds, a subquery, an aggregate, \
+             a step by another time, or a Top-N other than the first or last row by time; apply the window first, or SET \
+             'execution.runtime-mode' = 'batch'",
         )
     })
 }

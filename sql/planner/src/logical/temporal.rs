@@ -21,6 +21,12 @@ pub struct Versions {
     origin: Origin,
 }
 
+/// In batch mode no row is late, so an event time stays one behind any operator.
+fn time_role(rows: &Rel, time: &Expr) -> Role {
+    let was_row_time = rows.is_batch && time.as_column().is_some_and(|at| rows.was_row_time(at));
+    if was_row_time { Role::RowTime } else { rows.role_of(time) }
+}
+
 impl Versions {
     /// Fails with what the table lacks.
     pub fn of(rel: &Rel) -> Result<Versions, &'static str> {
@@ -60,7 +66,7 @@ impl Versions {
                 if let [by] = &order[..]
                     && let Some(rows) = rel.inputs[0].as_inserts()
                     && let role @ (Role::RowTime | Role::WindowTime | Role::ProcessingTime) =
-                        rows.role_of(&by.expr) =>
+                        time_role(&rows, &by.expr) =>
             {
                 let time = if role.is_row_time() { by.expr.clone() } else { event_time(&rows)? };
                 let origin = Origin::Deduplication { only_newer: by.descending && role.is_row_time() };

@@ -149,6 +149,9 @@ impl Plan {
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let begins = *keys == 0 && !node.is_bounded && node.kind == "GroupAggregate";
                     let ordered_keys = ordered_keys[at].then_some(*keys);
+                    // A row at the very end of a session still joins it.
+                    let delay_ms =
+                        i64::from(matches!(spec, Operator::Sessions(own) if !own.is_processing_time));
                     let windows = open_windows.remove(&at).unwrap_or_default();
                     let rows = senders.noting(env, has == BadPairs::Letters, || {
                         keyed[0].transform_with(&others, &name, move |ctx| {
@@ -156,6 +159,7 @@ impl Plan {
                             Ok(runner
                                 .expiring(ttl)
                                 .keeping_order(ordered_keys)
+                                .delayed(delay_ms)
                                 .trailing(windows.clone())
                                 .timed_by(time_origin.clone())
                                 .inheriting(inherited.clone()))
@@ -253,6 +257,9 @@ impl Plan {
             (spec.deferral, spec.has_shortest_ttl) = (deferral, has_shortest_ttl);
             (spec.null_tested, spec.best) = (self.null_tested(at), self.best_partners(at).map(Box::new));
             spec.totals = self.totals(at).filter(|_| spec.best.is_none()).map(Box::new);
+        } else if let Operator::TemporalJoin { spec, .. } = &mut operator {
+            // Behind an operator or a union, it would depend on timing which version is dropped.
+            spec.only_newer &= self.has_order_of_scan(self.nodes[at].1[1]);
         }
         operator
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flott_table::state::Emit;
 use flott_table::window::Assign;
 
-use super::node::Step;
+use super::node::{Node, Step};
 use super::null_times::time_column;
 use super::operator::Operator;
 use super::plan::Plan;
@@ -22,60 +22,59 @@ impl Plan {
     pub(super) fn open_windows(&self) -> BTreeMap<usize, Vec<Assign>> {
         let times = self.nodes.iter().flat_map(|(node, inputs)| {
             let timed = |(place, input): (usize, &usize)| Some((*input, time_column(&node.step, place)?));
-            Vec::from_iter(inputs.iter().enumerate().filter_map(timed))
+            inputs.iter().enumerate().filter_map(timed)
         });
-        let waits = |at: usize| {
-            matches!(&self.nodes[at].0.step, Step::Stateful { spec: Operator::Rank(rank), .. }
-                if matches!(rank.emit, Emit::AtWatermark { .. }))
+        let waits = |(at, _): &Place| {
+            matches!(&self.nodes[*at].0.step, Step::Stateful { spec: Operator::Rank(rank), .. }
+                if rank.limit == 1 && matches!(rank.emit, Emit::AtWatermark { .. }))
         };
-        let is_of_window = |(at, column): Place| {
-            let (node, inputs) = &self.nodes[at];
-            matches!(node.step, Step::Assign(_)) && column >= self.nodes[inputs[0]].0.types.len()
+        // A window's own columns are never late.
+        let window_of = |(at, column): Place| match &self.nodes[at] {
+            (Node { step: Step::Assign(window), .. }, inputs) if column < self.width(inputs[0]) => {
+                Some(*window)
+            }
+            _ => None,
         };
-        let places = self.lineage(times).into_iter().filter(|(at, _)| waits(*at));
-        let early = places.filter(|place| !self.lineage([*place]).into_iter().any(is_of_window));
-        early.map(|(at, _)| (at, self.windows_below(at))).collect()
+        let mut windows = BTreeMap::<_, Vec<_>>::new();
+        for place in self.lineage(times).into_iter().filter(waits) {
+            windows
+                .entry(place.0)
+                .or_default()
+                .extend(self.lineage([place]).into_iter().filter_map(window_of));
+        }
+        windows
     }
 
-    /// These places, and those from which their values come.
+    fn width(&self, at: usize) -> usize {
+        self.nodes[at].0.types.len()
+    }
+
+    /// These places, and those from which their values come, up to the nearest window.
     fn lineage(&self, places: impl IntoIterator<Item = Place>) -> BTreeSet<Place> {
         let (mut next, mut found) = (Vec::from_iter(places), BTreeSet::new());
         while let Some((at, column)) = next.pop() {
             let (node, inputs) = &self.nodes[at];
-            if !found.insert((at, column)) || inputs.is_empty() {
-                continue;
-            }
-            let width = self.nodes[inputs[0]].0.types.len();
-            let passed = match &node.step {
+            let Some(&first) = inputs.first().filter(|_| found.insert((at, column))) else { continue };
+            let passed = |count: usize| (column < count).then_some((first, column));
+            match &node.step {
                 Step::Calc { project, .. } => {
-                    next.extend(columns(project.get(column)).into_iter().map(|read| (inputs[0], read)));
-                    continue;
+                    next.extend(columns(project.get(column)).into_iter().map(|read| (first, read)))
                 }
-                Step::Union | Step::Assign(_) | Step::Prefilter(_) => width,
-                Step::KeyLookup(..) | Step::LoadedLookup(..) => width,
+                Step::Union => next.extend(inputs.iter().map(|input| (*input, column))),
+                Step::Prefilter(_) | Step::KeyLookup(..) | Step::LoadedLookup(..) => {
+                    next.extend(passed(self.width(first)))
+                }
                 // The collection is the last column of its input.
-                Step::Unnest(_) => width - 1,
-                Step::Stateful { spec: Operator::Rank(rank), .. } => rank.width,
-                _ => 0,
-            };
-            next.extend(inputs.iter().filter(|_| column < passed).map(|input| (*input, column)));
+                Step::Unnest(_) => next.extend(passed(self.width(first) - 1)),
+                Step::Stateful { spec: Operator::Rank(rank), .. } => next.extend(passed(rank.width)),
+                Step::Stateful { spec: Operator::Over(plan), .. } => next.extend(passed(plan.spec.width)),
+                Step::Stateful { spec: Operator::Join { .. } | Operator::TemporalJoin { .. }, .. } => next
+                    .push(
+                        passed(self.width(first)).unwrap_or_else(|| (inputs[1], column - self.width(first))),
+                    ),
+                _ => {}
+            }
         }
         found
-    }
-
-    /// The nearest window on each path to a node.
-    fn windows_below(&self, at: usize) -> Vec<Assign> {
-        let (mut next, mut windows) = (BTreeSet::from([at]), Vec::new());
-        while let Some(at) = next.pop_last() {
-            match &self.nodes[at].0.step {
-                Step::Assign(window) => windows.push(*window),
-                Step::Stateful {
-                    spec: Operator::Sliced(_) | Operator::CountingDistinct(_) | Operator::Sessions(_),
-                    ..
-                } => {}
-                _ => next.extend(&self.nodes[at].1),
-            }
-        }
-        windows
     }
 }

@@ -164,6 +164,19 @@ impl Plan {
         readers.map(|(at, (node, _))| (at, node))
     }
 
+    /// Whether the rows of a node come in the order of one table.
+    pub(super) fn has_order_of_scan(&self, at: usize) -> bool {
+        let (node, inputs) = &self.nodes[at];
+        match &node.step {
+            Step::Scan(_) => true,
+            Step::Calc { .. } | Step::Unnest(_) => self.has_order_of_scan(inputs[0]),
+            Step::KeyLookup(_, join) | Step::LoadedLookup(_, join) => {
+                !join.shuffles && self.has_order_of_scan(inputs[0])
+            }
+            _ => false,
+        }
+    }
+
     /// For each node, whether a later result depends on the order of its rows.
     fn orders(&self) -> Vec<bool> {
         let mut orders = vec![false; self.nodes.len()];

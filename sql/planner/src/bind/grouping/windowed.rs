@@ -11,10 +11,14 @@ use crate::bind::scope::Grouping;
 use crate::exprs::{ExprExt, columns, intern, is_safe};
 use crate::logical::{Aggregate, Op, Rel, Window, Windowing};
 
-/// Whether it may be computed for windows that a condition refuses.
+/// Whether it may be computed for windows that a condition refuses. A wide sum is taken not to overflow.
 fn is_harmless(call: &Aggregate) -> bool {
-    let may_overflow = call.function == Function::Sum && call.ty.is_integer() && call.ty != Type::BigInt;
-    !may_overflow && call.exprs().all(is_safe)
+    let never_fails = match call.function {
+        Function::Count | Function::Avg | Function::Min | Function::Max => true,
+        Function::Sum => call.ty == Type::BigInt || !call.ty.is_integer(),
+        Function::Other(_) | Function::User(_) => false,
+    };
+    never_fails && call.exprs().all(is_safe)
 }
 
 impl Grouping {
