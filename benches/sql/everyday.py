@@ -9,6 +9,7 @@ def windows(function: str, *intervals: str, table: str = "t0") -> str:
 
 SHORT = "'3' SECOND"
 DAY_BY_MINUTE = windows("HOP", "'1' MINUTE", "'1' DAY")
+CLOCK = "DATE_FORMAT(window_end, 'HH:mm')"
 SHORT_HOPS = windows("HOP", "'2' SECOND", "'6' SECOND")
 EARLIER = "FROM t1 b WHERE b.k = a.k AND b.ts <= a.ts"
 LAST = f"SELECT n {EARLIER} ORDER BY ts DESC LIMIT 1"
@@ -84,6 +85,11 @@ QUERIES = [
         "a day that slides by the minute, 20 keys",
         "even",
         f"SELECT MOD(k, 20) AS k, SUM(n) AS n FROM {DAY_BY_MINUTE} GROUP BY MOD(k, 20), {BOUNDS}",
+    ),
+    (
+        "such a day with its formatted end as a key",
+        "even",
+        f"SELECT {CLOCK} AS clock, SUM(n) AS n FROM {DAY_BY_MINUTE} GROUP BY {CLOCK}, {BOUNDS}",
     ),
     ("a percentile of such a day", "even", f"SELECT PERCENTILE(n, 0.99) AS n FROM {DAY_BY_MINUTE} GROUP BY {BOUNDS}"),
     ("a distinct sum of such a day", "even", f"SELECT SUM(DISTINCT n) AS n FROM {DAY_BY_MINUTE} GROUP BY {BOUNDS}"),
